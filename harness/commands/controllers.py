@@ -14,12 +14,12 @@ from harness.commands.output import say
 from harness.commands.programs import VERDICTS, Program, overall
 from harness.commands.same_cluster import typed_with
 from harness.commands.textfiles import TextFiles
+from harness.console.requests import Asked
 from harness.errors import BadInput, ExitCode
 from harness.gate.verdict import LONGEST_STALL
 from harness.lab_api import infrastructure, sandbox
 from harness.lab_api.controllers import FAULTS, Controller, Hit, Ran, Reason, cause, places, run
 from harness.lab_api.infrastructure import Event
-from harness.lab_api.requests import Asked
 from harness.lab_api.verdict import short
 from harness.report.page.svg import clock
 from harness.search.worker_pool import campaign, is_cancelled

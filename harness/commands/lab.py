@@ -253,8 +253,8 @@ def _practise(
     """Let somebody work in the lab, and say what became of it. Returns the exit code of what ran there, and whether the
     cluster is in order at the end."""
     with held():
+        from harness.console.cluster import LabCluster
         from harness.lab_api import practice, surroundings, verdict
-        from harness.lab_api.cluster import LabCluster
         from harness.lab_api.server import ApiServer
         from harness.report.page import render
     lab = cast(LabCluster, lab)  # as both of BACKENDS are

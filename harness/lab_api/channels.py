@@ -10,7 +10,7 @@ from typing import Any
 
 from aiohttp import WSMsgType
 
-from harness.lab_api.shell import Shell, Streams, nothing
+from harness.console.shell import Shell, Streams, nothing
 
 STDIN, STDOUT, STDERR, STATUS, RESIZE, CLOSE = 0, 1, 2, 3, 4, 255
 PROTOCOLS = ("v5.channel.k8s.io", "v4.channel.k8s.io")

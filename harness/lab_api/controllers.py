@@ -18,6 +18,8 @@ from typing import NamedTuple
 from harness.cluster import DATABASES, Database
 from harness.cluster.faults import Fault, FaultKind, FaultPlan, TimedFault
 from harness.cluster.spec import ClusterSpec
+from harness.console.requests import Asked
+from harness.console.times import Times
 from harness.errors import BadInput
 from harness.gate.verdict import LONGEST_STALL
 from harness.invariants import CATALOGUE, Grade
@@ -26,9 +28,7 @@ from harness.lab_api.driven import DrivenTimes
 from harness.lab_api.folders import HOST, KUBECONFIG
 from harness.lab_api.infrastructure import Event, leaves_majority
 from harness.lab_api.practice import Judged
-from harness.lab_api.requests import Asked
 from harness.lab_api.scripts import Stage, stage
-from harness.lab_api.times import Times
 from harness.lab_api.verdict import short
 from harness.report.page.svg import clock
 

@@ -11,8 +11,8 @@ import time
 from collections.abc import Callable
 from pathlib import Path
 
+from harness.console.times import STEP, Times
 from harness.executors.sim.executor import SimulatedExecutor
-from harness.lab_api.times import STEP, Times
 
 LOOK = 0.003
 """Seconds between two looks whether the script waits, while it may wait for cluster time."""

@@ -11,9 +11,9 @@ from typing import Any, NamedTuple, cast
 from fake_kube.answers import Refusal
 from harness.cluster import Database, health
 from harness.cluster.faults import Fault, FaultKind
+from harness.console.cluster import LabCluster
 from harness.errors import BadInput, OvnswapError
 from harness.executor import NodeCommands
-from harness.lab_api.cluster import LabCluster
 
 OURS = Path(__file__).with_suffix(".toml")
 CONTROL_PLANE = "node-role.kubernetes.io/control-plane"

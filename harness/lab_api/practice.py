@@ -14,12 +14,12 @@ from harness.cluster import CENTRAL, DATABASES, ClusterView, Workload, health
 from harness.cluster.client_history import History
 from harness.cluster.faults import Fault, FaultKind, FaultPlan, TimedFault
 from harness.cluster.recording import Kind, Recording
+from harness.console.cluster import LabCluster
+from harness.console.times import Times
 from harness.errors import BadInput, WaitTimeout
 from harness.executors.sim.executor import SimulatedExecutor
 from harness.invariants.mutations import OPERATOR, Act
-from harness.lab_api.cluster import LabCluster
 from harness.lab_api.infrastructure import Infrastructure
-from harness.lab_api.times import Times
 from harness.procedures.plan import Plan
 from harness.report.judging import judge, settle
 from harness.report.outcome import EndLooks

@@ -5,8 +5,8 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator, Sequence
 
+from harness.console.requests import Asked
 from harness.gate.verdict import Refused
-from harness.lab_api.requests import Asked
 
 _OPTIONS = r"((-[^\s=]+=\S*|-[^\s=]+ \S+) )*"
 _LOOKS = re.compile(

@@ -21,6 +21,8 @@ from harness.cluster import DATABASES, Database
 from harness.cluster.faults import ENDS, PROPERTIES, Fault, FaultKind, FaultPlan, TimedFault
 from harness.cluster.recording import Kind, Margin, Recording
 from harness.cluster.spec import ClusterSpec
+from harness.console.requests import Asked
+from harness.console.times import Times
 from harness.errors import BadInput, WaitTimeout
 from harness.executors.ovsdb import run_directories
 from harness.executors.sim.executor import SimulatedExecutor
@@ -31,9 +33,7 @@ from harness.lab_api.folders import KUBECONFIG, own
 from harness.lab_api.practice import Judged, Practice, prepare
 from harness.lab_api.refused import judged as judged_refusal
 from harness.lab_api.refused import without_kind
-from harness.lab_api.requests import Asked
 from harness.lab_api.server import ApiServer
-from harness.lab_api.times import Times
 from harness.rehearsal.case import Case, PlannedFault, Position
 from harness.rehearsal.fault_catalogue import named, other_end
 from harness.rehearsal.lab_setup import go_wrong, move

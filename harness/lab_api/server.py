@@ -24,20 +24,20 @@ from aiohttp import web
 
 from fake_kube import answers, resources
 from fake_kube.answers import Refusal
+from harness.console.backends import times_of
+from harness.console.cluster import LabCluster
+from harness.console.containers import SHELLS_OF_NODES, Containers, NotRunning
+from harness.console.objects import Objects
+from harness.console.quick.kubectl import Answer, Hooks, QuickKubectl
+from harness.console.quick.words import Unsure
+from harness.console.requests import Asked, Requests, Target, Wanted, target
+from harness.console.times import TICK, Times
 from harness.errors import OvnswapError
 from harness.lab_api import discovery, protobuf
-from harness.lab_api.backends import times_of
 from harness.lab_api.channels import PROTOCOLS, Channels, talk
-from harness.lab_api.cluster import LabCluster
-from harness.lab_api.containers import SHELLS_OF_NODES, Containers, NotRunning
 from harness.lab_api.folders import HOST
 from harness.lab_api.guarded_loop import guarded_loop
-from harness.lab_api.objects import Objects
-from harness.lab_api.quick.kubectl import Answer, Hooks, QuickKubectl
-from harness.lab_api.quick.words import Unsure
-from harness.lab_api.requests import Asked, Requests, Target, Wanted, target
 from harness.lab_api.spdy import SpdySocket
-from harness.lab_api.times import TICK, Times
 
 Object = dict[str, Any]
 

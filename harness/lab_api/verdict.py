@@ -10,8 +10,8 @@ from typing import NamedTuple
 
 from harness.cluster import DATABASES
 from harness.cluster.recording import Attempt, RecordedStep
+from harness.console.requests import Asked
 from harness.lab_api.practice import Judged
-from harness.lab_api.requests import Asked
 from harness.report.outcome import client_lines, end_lines, table_of
 from harness.report.page import Page, Run, Shown, Table
 from harness.report.page.svg import clock

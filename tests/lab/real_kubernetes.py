@@ -1,6 +1,6 @@
 """A real Kubernetes API server on 127.0.0.1, with etcd and its controllers, and without containers.
 
-``python tests/lab/real_kubernetes.py`` records its schemas for ``harness/lab_api/schemas.py``.
+``python tests/lab/real_kubernetes.py`` records its schemas for ``harness/console/schemas.py``.
 """
 
 from __future__ import annotations
@@ -199,4 +199,4 @@ def written(found: dict[str, Any]) -> str:
 
 if __name__ == "__main__":
     with opened() as real:
-        (ROOT / "harness" / "lab_api" / "schemas.json").write_text(written(schemas(real)), encoding="utf-8")
+        (ROOT / "harness" / "console" / "schemas.json").write_text(written(schemas(real)), encoding="utf-8")

@@ -14,8 +14,8 @@ import pytest
 
 from harness import executors
 from harness.cluster.spec import ClusterSpec
+from harness.console.cluster import LabCluster
 from harness.lab_api import practice, surroundings
-from harness.lab_api.cluster import LabCluster
 from harness.lab_api.folders import KUBECONFIG
 from harness.lab_api.server import ApiServer
 

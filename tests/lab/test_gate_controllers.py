@@ -15,11 +15,11 @@ from support_lab import needs_kubectl
 from harness.cluster.spec import ClusterSpec
 from harness.commands import controllers as commands
 from harness.commands.controllers import Tried
+from harness.console.requests import Asked
 from harness.errors import BadInput
 from harness.lab_api import controllers, infrastructure, sandbox
 from harness.lab_api.controllers import Controller, Hit, Ran, Reason, places, run
 from harness.lab_api.infrastructure import leaves_majority
-from harness.lab_api.requests import Asked
 from harness.util.signals import Stop
 
 WHY = sandbox.unavailable()

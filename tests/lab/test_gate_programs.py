@@ -14,12 +14,12 @@ from support_lab import has_modules, needs_kubectl
 
 from harness.cluster.spec import ClusterSpec
 from harness.commands import as_is, programs
+from harness.console.requests import Asked
 from harness.gate.gate import Settings
 from harness.gate.subject import Subject
 from harness.gate.verdict import GateResult, StageResult, figures
 from harness.lab_api import sandbox, scripts
 from harness.lab_api.refused import judged
-from harness.lab_api.requests import Asked
 from harness.rehearsal.case import PlannedFault, Position
 
 WHY = sandbox.unavailable()

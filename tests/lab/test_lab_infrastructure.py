@@ -10,13 +10,13 @@ from support_cli import ovnswap
 
 from harness.cluster import CENTRAL, DATABASES, health
 from harness.cluster.spec import ClusterSpec
+from harness.console.requests import Asked
+from harness.console.times import Times
 from harness.errors import BadInput
 from harness.executors.sim.executor import SimulatedExecutor
 from harness.lab_api import infrastructure, verdict
 from harness.lab_api.infrastructure import Infrastructure
 from harness.lab_api.practice import Practice
-from harness.lab_api.requests import Asked
-from harness.lab_api.times import Times
 from harness.tape import Tape
 
 TEXT = infrastructure.OURS.read_text()

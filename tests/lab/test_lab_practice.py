@@ -13,11 +13,11 @@ from support_lab import Lab
 
 from harness import executors
 from harness.cluster.spec import ClusterSpec
+from harness.console.times import Times
 from harness.errors import BadInput, ExitCode
 from harness.executors.sim.executor import SimulatedExecutor
 from harness.lab_api import remote, verdict
 from harness.lab_api.practice import FIRST, LAST, Practice, prepare
-from harness.lab_api.times import Times
 from harness.report.page import render
 
 

@@ -11,9 +11,9 @@ from kubectl_commands import GROUPS, NB, ONE, Line, N
 from support_lab import needs_kubectl
 
 from harness.cluster.spec import ClusterSpec
+from harness.console.quick.kubectl import Answer, QuickKubectl
+from harness.console.quick.words import Unsure
 from harness.lab_api import sandbox, scripts
-from harness.lab_api.quick.kubectl import Answer, QuickKubectl
-from harness.lab_api.quick.words import Unsure
 
 WHY = sandbox.unavailable()
 NODE = "kube-ovn-control-plane4"

@@ -19,12 +19,12 @@ from harness.cluster import CENTRAL, Database, backup_file
 from harness.cluster.chassis import removal
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.spec import ClusterSpec
+from harness.console import shell
+from harness.console.containers import Containers, NotRunning
+from harness.console.objects import Objects
+from harness.console.shell import Streams
+from harness.console.times import Times
 from harness.executors.sim.executor import SimulatedExecutor
-from harness.lab_api import shell
-from harness.lab_api.containers import Containers, NotRunning
-from harness.lab_api.objects import Objects
-from harness.lab_api.shell import Streams
-from harness.lab_api.times import Times
 from harness.steps import FoundCluster
 from harness.util.shell import only_on
 

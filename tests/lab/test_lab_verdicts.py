@@ -16,10 +16,10 @@ from harness import executors
 from harness.cluster.recording import Recording
 from harness.cluster.spec import ClusterSpec
 from harness.commands import as_is
+from harness.console.requests import Asked
 from harness.lab_api import sandbox
 from harness.lab_api.driven import DrivenTimes
 from harness.lab_api.practice import Judged, Practice, prepare
-from harness.lab_api.requests import Asked
 from harness.lab_api.scripts import Ran, inject, mend
 from harness.rehearsal.case import PlannedFault, Position
 from harness.report.outcome import EndLooks

@@ -10,9 +10,9 @@ import pytest
 from support_lab import SPEC, SPEED
 
 from harness import executors
-from harness.lab_api.backends import times_of
-from harness.lab_api.objects import Objects
-from harness.lab_api.requests import Object, Requests, Wanted, target
+from harness.console.backends import times_of
+from harness.console.objects import Objects
+from harness.console.requests import Object, Requests, Wanted, target
 
 MAPS = target("/api/v1/namespaces/default/configmaps")
 

@@ -21,15 +21,15 @@ import pytest
 from fake_kube import resources
 from fake_kube.answers import Refusal
 from harness.cluster import Database
+from harness.console.containers import Containers, NotRunning
+from harness.console.objects import Objects
+from harness.console.requests import Requests, Target, Wanted
+from harness.console.shell import Call, Streams
+from harness.console.times import Times
 from harness.executors.kube import api as kube_api
 from harness.executors.kube import discovery, executor, lease, node_directory, ovsdb_commands, pod_exec
 from harness.executors.kube.pod_exec import ExecResult, Verdict
 from harness.executors.sim.executor import SimulatedExecutor
-from harness.lab_api.containers import Containers, NotRunning
-from harness.lab_api.objects import Objects
-from harness.lab_api.requests import Requests, Target, Wanted
-from harness.lab_api.shell import Call, Streams
-from harness.lab_api.times import Times
 
 BEGAN = 1_767_225_600.0
 """The wall clock when a lab's clock is 0: 2026-01-01."""

@@ -15,9 +15,9 @@ import yaml
 from support_kube_commands import Kubectl as Commands
 
 from harness.cluster import Database
+from harness.console.files import Files, MachineTree, Mount
+from harness.console.quick.jsonpath import find
 from harness.errors import StepFailed
-from harness.lab_api.files import Files, MachineTree, Mount
-from harness.lab_api.quick.jsonpath import find
 from harness.report.typed import PLACING
 from harness.steps import kubectl_ko
 

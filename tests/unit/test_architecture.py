@@ -23,7 +23,7 @@ PACKAGES = ("harness", *FAKES, "scenarios")
 MAY_IMPORT_FAKES = (
     *("harness.executors.sim", "harness.executors.ovsdb", "harness.executors.fake_kubernetes"),
     "harness.executors.container_runtime",
-    "harness.lab_api",  # shows the simulated Kubernetes to kubectl
+    *("harness.console", "harness.lab_api"),  # show the simulated Kubernetes to kubectl
 )
 NEVER_IMPORT_EXECUTORS = ("scenarios", "harness.procedures", "harness.steps", "harness.invariants")
 CLUSTER_LIBRARIES = ("kubernetes", "pytest_kind", "docker")
@@ -261,6 +261,7 @@ FLOORS = (
     ("harness.lint",),
     ("harness.runner",),
     ("harness.runbook",),
+    ("harness.console",),
     ("harness.executors",),
     ("harness.invariants",),
     ("harness.procedures",),

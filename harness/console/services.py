@@ -8,9 +8,9 @@ import shlex
 
 from fake_kube.objects import uid
 from harness.cluster.faults import Fault, FaultKind, FaultPlan, TimedFault
-from harness.lab_api.cluster import LabCluster
-from harness.lab_api.shell import Call, Program, Unknown
-from harness.lab_api.tools import parted
+from harness.console.cluster import LabCluster
+from harness.console.shell import Call, Program, Unknown
+from harness.console.tools import parted
 
 BOOTS = 60.0
 """Cluster seconds without power when a machine restarts."""

@@ -11,10 +11,10 @@ from typing import Any, Protocol
 
 from fake_kube.cluster import Cluster
 from harness.cluster.spec import ClusterSpec
+from harness.console.files import Tree
+from harness.console.shell import Program
 from harness.executor import LabExecutor
 from harness.executors.container_runtime import BaseRuntime
-from harness.lab_api.files import Tree
-from harness.lab_api.shell import Program
 
 Sleep = Callable[[float], Awaitable[None]]
 """Lets cluster seconds pass."""

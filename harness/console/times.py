@@ -15,7 +15,7 @@ from datetime import UTC, datetime
 from functools import lru_cache
 from typing import Any
 
-from harness.lab_api.cluster import LabCluster
+from harness.console.cluster import LabCluster
 
 STEP = 1.0
 """Cluster seconds after which watchers get to see what has changed while time is skipped."""

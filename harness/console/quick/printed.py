@@ -7,8 +7,8 @@ from collections.abc import Sequence
 from typing import Any
 
 from fake_kube.resources import Resource
-from harness.lab_api.quick.jsonpath import find
-from harness.lab_api.quick.words import Unsure
+from harness.console.quick.jsonpath import find
+from harness.console.quick.words import Unsure
 
 Object = dict[str, Any]
 

@@ -8,7 +8,7 @@ from fake_kube.cluster import Cluster
 from fake_kube.deployment import REVISION
 from fake_kube.objects import HASH_LABEL, REVISION_LABEL, Node, Object, Phase, ReplicaSet, moment, reference, stamp, uid
 from harness.cluster import CENTRAL
-from harness.lab_api.times import Times
+from harness.console.times import Times
 
 SERVICES = {"ovn-nb": 6641, "ovn-sb": 6642, "ovn-northd": 6643}
 """Kube-OVN's services and their ports. The pod behind each has the label SERVICE-leader."""

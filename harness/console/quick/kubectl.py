@@ -19,13 +19,13 @@ from fake_kube import resources
 from fake_kube.answers import Refusal
 from harness.cluster import DATABASES
 from harness.cluster.kube_objects import rollout_status
-from harness.lab_api.cluster import LabCluster
-from harness.lab_api.containers import SHELLS_OF_NODES, Containers, NotRunning
-from harness.lab_api.objects import Objects, key_of
-from harness.lab_api.quick import printed
-from harness.lab_api.quick.words import Unsure, Words, about, read
-from harness.lab_api.requests import TABLE, Asked, Object, Requests, Target, Wanted
-from harness.lab_api.shell import Streams, nothing
+from harness.console.cluster import LabCluster
+from harness.console.containers import SHELLS_OF_NODES, Containers, NotRunning
+from harness.console.objects import Objects, key_of
+from harness.console.quick import printed
+from harness.console.quick.words import Unsure, Words, about, read
+from harness.console.requests import TABLE, Asked, Object, Requests, Target, Wanted
+from harness.console.shell import Streams, nothing
 
 MERGE, STRATEGIC = "application/merge-patch+json", "application/strategic-merge-patch+json"
 PATCHES = {"json": "application/json-patch+json", "merge": MERGE, "strategic": STRATEGIC}

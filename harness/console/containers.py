@@ -7,13 +7,13 @@ from collections.abc import Callable, Mapping
 from typing import Any
 
 from fake_kube import answers
-from harness.lab_api.backends import nodes_of
-from harness.lab_api.cluster import LabCluster
-from harness.lab_api.files import Files, Mount, Tree
-from harness.lab_api.services import services
-from harness.lab_api.shell import Program, Shell, Streams, Unknown
-from harness.lab_api.times import Times
-from harness.lab_api.tools import usual
+from harness.console.backends import nodes_of
+from harness.console.cluster import LabCluster
+from harness.console.files import Files, Mount, Tree
+from harness.console.services import services
+from harness.console.shell import Program, Shell, Streams, Unknown
+from harness.console.times import Times
+from harness.console.tools import usual
 
 Object = dict[str, Any]
 

@@ -12,10 +12,10 @@ from fake_kube.answers import Refusal
 from fake_kube.objects import Object, moment
 from fake_kube.resources import Resource
 from fake_kube.store import Change
-from harness.lab_api.cluster import LabCluster
-from harness.lab_api.events import Events
-from harness.lab_api.manifests import Manifests
-from harness.lab_api.times import Times
+from harness.console.cluster import LabCluster
+from harness.console.events import Events
+from harness.console.manifests import Manifests
+from harness.console.times import Times
 
 Key = tuple[str, str, str]
 """Kind, namespace, name."""

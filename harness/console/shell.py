@@ -18,7 +18,7 @@ from typing import TypeVar
 
 from tree_sitter import Node
 
-from harness.lab_api.files import Files, NoFile, as_bytes
+from harness.console.files import Files, NoFile, as_bytes
 from harness.shell import grammar
 from harness.shell.words import Piece, Words
 

@@ -16,8 +16,8 @@ from fake_kube import answers, ownership, patches, resources, selectors
 from fake_kube.answers import Refusal
 from fake_kube.resources import Resource
 from fake_kube.store import Change
-from harness.lab_api import schemas, tables
-from harness.lab_api.objects import Key, Objects, key_of
+from harness.console import schemas, tables
+from harness.console.objects import Key, Objects, key_of
 
 Object = dict[str, Any]
 

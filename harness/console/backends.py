@@ -6,19 +6,19 @@ import asyncio
 from collections.abc import Callable
 from typing import Any
 
+from harness.console.cluster import LabCluster, Nodes, Sleep
+from harness.console.files import MachineTree, Tree
+from harness.console.ovn import Ovn
+from harness.console.shell import Program
+from harness.console.times import TICK, Times
 from harness.executors.sim.executor import SimulatedExecutor
-from harness.lab_api.cluster import LabCluster, Nodes, Sleep
-from harness.lab_api.files import MachineTree, Tree
-from harness.lab_api.ovn import Ovn
-from harness.lab_api.shell import Program
-from harness.lab_api.times import TICK, Times
 
 
 def nodes_of(cluster: LabCluster) -> Nodes:
     if isinstance(cluster, SimulatedExecutor):
         return SimulatedNodes(cluster)
+    from harness.console.real_nodes import RealNodes
     from harness.executors.ovsdb.executor import OvsdbExecutor
-    from harness.lab_api.real_nodes import RealNodes
 
     assert isinstance(cluster, OvsdbExecutor), "there are no others with a modelled Kubernetes"
     return RealNodes(cluster)
@@ -30,7 +30,7 @@ def times_of(cluster: LabCluster, speed: float) -> Times:
 
 
 class SimulatedNodes:
-    """See :class:`harness.lab_api.cluster.Nodes`."""
+    """See :class:`harness.console.cluster.Nodes`."""
 
     def __init__(self, cluster: SimulatedExecutor) -> None:
         self._cluster = cluster

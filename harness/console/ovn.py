@@ -11,14 +11,14 @@ from fake_kube.objects import Object, uid
 from fake_raft import Disk, Network, Process, StartRefused
 from fake_raft.status import CommandReply
 from harness.cluster import CENTRAL, DATABASES, Database
+from harness.console.cluster import Sleep
+from harness.console.files import Content, Control, NoFile, as_bytes, as_disk, standalone, without_cluster
+from harness.console.shell import Call, Program, Unknown
+from harness.console.show_log import show_log
+from harness.console.tools import parted
+from harness.console.vswitch import RESET, vsctl
 from harness.executors.sim.executor import SimulatedExecutor
 from harness.executors.sim.machine import Machine
-from harness.lab_api.cluster import Sleep
-from harness.lab_api.files import Content, Control, NoFile, as_bytes, as_disk, standalone, without_cluster
-from harness.lab_api.shell import Call, Program, Unknown
-from harness.lab_api.show_log import show_log
-from harness.lab_api.tools import parted
-from harness.lab_api.vswitch import RESET, vsctl
 
 ANSWER_POLL = 0.1
 """Cluster seconds between two looks for an answer."""

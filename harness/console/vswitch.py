@@ -6,7 +6,7 @@ from fake_kube.cluster import Cluster
 from fake_kube.objects import uid
 from harness.cluster import Database
 from harness.cluster.addresses import split_list
-from harness.lab_api.shell import Call, Program, Unknown
+from harness.console.shell import Call, Program, Unknown
 
 RESET = ["-t", "ovn-controller", "sb-cluster-state-reset"]
 """What ovn-controller is told after a recovery. Here it has kept nothing of sb that it could forget."""

@@ -17,9 +17,9 @@ from dataclasses import replace
 from datetime import datetime
 from fnmatch import fnmatchcase
 
-from harness.lab_api.cluster import Sleep
-from harness.lab_api.files import NoFile, as_bytes
-from harness.lab_api.shell import Call, Ended, LoopControl, Program, Unknown
+from harness.console.cluster import Sleep
+from harness.console.files import NoFile, as_bytes
+from harness.console.shell import Call, Ended, LoopControl, Program, Unknown
 
 DISK = 100 << 20
 """KiB of each node's disk."""

@@ -9,12 +9,12 @@ import tempfile
 from collections.abc import Mapping
 from pathlib import Path
 
+from harness.console.cluster import Sleep
+from harness.console.files import RUN, USUAL, Content, NoFile, Tree, as_bytes
+from harness.console.shell import Call, Program, Unknown
+from harness.console.vswitch import RESET, vsctl
 from harness.executors.ovsdb.executor import OvsdbExecutor
 from harness.executors.ovsdb.machine import Host
-from harness.lab_api.cluster import Sleep
-from harness.lab_api.files import RUN, USUAL, Content, NoFile, Tree, as_bytes
-from harness.lab_api.shell import Call, Program, Unknown
-from harness.lab_api.vswitch import RESET, vsctl
 
 PROGRAMS = ("ovn-appctl", "ovs-appctl", "ovn-nbctl", "ovn-sbctl", "ovsdb-client", "ovsdb-tool")
 VARIABLES = ("OVN_NB_DB", "OVN_SB_DB")
@@ -83,7 +83,7 @@ class RealTree(Tree):
 
 
 class RealNodes:
-    """See :class:`harness.lab_api.cluster.Nodes`."""
+    """See :class:`harness.console.cluster.Nodes`."""
 
     def __init__(self, cluster: OvsdbExecutor) -> None:
         self._cluster = cluster
