@@ -10,6 +10,15 @@ from fake_kube.resources import Resource
 
 Object = dict[str, Any]
 
+_CAUSES = {
+    "Required value": "FieldValueRequired",
+    "Unsupported value": "FieldValueNotSupported",
+    "Duplicate value": "FieldValueDuplicate",
+    "Forbidden": "FieldValueForbidden",
+    "Not found": "FieldValueNotFound",
+    "Too long": "FieldValueTooLong",
+}
+
 
 class Refusal(KubeError):
     """A request that is not carried out; ``status`` is the whole answer, and the text what kubectl prints."""
@@ -22,31 +31,44 @@ class Refusal(KubeError):
         self.status: Object = {"kind": "Status", "apiVersion": "v1", "metadata": {}, **told}
 
 
+def _about(resource: Resource, name: str) -> Object:
+    return {key: word for key, word in (("name", name), ("group", resource.group), ("kind", resource.name)) if word}
+
+
 def not_found(resource: Resource, name: str) -> Refusal:
     said = f'{resource.full_name} "{name}" not found'
-    return Refusal(404, "NotFound", said, name=name, group=resource.group, kind=resource.name)
+    return Refusal(404, "NotFound", said, **_about(resource, name))
 
 
 def exists(resource: Resource, name: str) -> Refusal:
-    return Refusal(409, "AlreadyExists", f'{resource.full_name} "{name}" already exists', name=name)
+    return Refusal(409, "AlreadyExists", f'{resource.full_name} "{name}" already exists', **_about(resource, name))
 
 
-def conflict(resource: Resource, name: str) -> Refusal:
-    why = "the object has been modified; please apply your changes to the latest version and try again"
-    return Refusal(409, "Conflict", f'Operation cannot be fulfilled on {resource.full_name} "{name}": {why}', name=name)
+def conflict(resource: Resource, name: str, why: str = "") -> Refusal:
+    why = why or "the object has been modified; please apply your changes to the latest version and try again"
+    said = f'Operation cannot be fulfilled on {resource.full_name} "{name}": {why}'
+    return Refusal(409, "Conflict", said, **_about(resource, name))
 
 
-def invalid(resource: Resource, name: str, why: str) -> Refusal:
-    """``why`` is ``FIELD: what is wrong with it``."""
-    field, _, rest = why.partition(": ")
-    cause = {"reason": "FieldValueInvalid", "field": field, "message": rest}
-    said = f'{resource.kind}.{resource.group} "{name}" is invalid: {why}'
-    return Refusal(422, "Invalid", said, name=name, group=resource.group, kind=resource.kind, causes=[cause])
+def invalid(resource: Resource, name: str, *whys: str) -> Refusal:
+    """Each of ``whys`` is ``FIELD: what is wrong with it``."""
+    causes = [
+        {"reason": _CAUSES.get(rest.partition(":")[0], "FieldValueInvalid"), "message": rest, "field": field}
+        for field, _, rest in (why.partition(": ") for why in whys)
+    ]
+    kind, why = f"{resource.kind}.{resource.group}".rstrip("."), whys[0] if len(whys) == 1 else f"[{', '.join(whys)}]"
+    details = _about(resource, name) | {"kind": resource.kind, "causes": causes}
+    return Refusal(422, "Invalid", f'{kind} "{name}" is invalid: {why}', **details)
 
 
 def misfit(resource: Resource, name: str, why: object) -> Refusal:
     """A patch that does not fit the object."""
     return Refusal(422, "Invalid", f"the patch does not fit {resource.name}/{name}: {why}")
+
+
+def forbidden(resource: Resource, name: str, why: str, **details: Any) -> Refusal:
+    what = f'{resource.full_name} "{name}"' if name else resource.full_name
+    return Refusal(403, "Forbidden", f"{what} is forbidden: {why}", **_about(resource, name), **details)
 
 
 def bad(why: str) -> Refusal:
@@ -65,4 +87,4 @@ def _printed(reason: str, message: str, details: Mapping[str, Any]) -> str:
     if not details.get("causes"):
         return f"The request is invalid: {message}"
     causes = [f"{one['field']}: {one['message']}" for one in details["causes"]]
-    return f'The {details["kind"]} "{details["name"]}" is invalid: {", ".join(causes)}'
+    return f'The {details["kind"]} "{details.get("name", "")}" is invalid: {", ".join(causes)}'

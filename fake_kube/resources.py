@@ -108,10 +108,6 @@ DEFINITIONS = Resource(
     parts={"status": STATUS},
 )
 NAMESPACES = Resource("namespaces", "Namespace", short=("ns",), namespaced=False)
-REVIEWS = Resource(
-    "selfsubjectaccessreviews", "SelfSubjectAccessReview", "authorization.k8s.io", namespaced=False, verbs=CREATE
-)
-WHOAMI = Resource("selfsubjectreviews", "SelfSubjectReview", "authentication.k8s.io", namespaced=False, verbs=CREATE)
 
 RESOURCES = (
     NODES,
@@ -124,46 +120,15 @@ RESOURCES = (
     SLICES,
     ENDPOINTS,
     NAMESPACES,
-    REVIEWS,
-    WHOAMI,
-    Resource("configmaps", "ConfigMap", short=("cm",)),
-    Resource("secrets", "Secret"),
-    Resource("serviceaccounts", "ServiceAccount", short=("sa",)),
     SERVICES,
-    Resource(
-        "statefulsets", "StatefulSet", "apps", short=("sts",), everywhere=True, parts={"scale": SCALE, "status": STATUS}
-    ),
-    Resource("jobs", "Job", "batch", everywhere=True, parts={"status": STATUS}),
     LEASES,
     DEFINITIONS,
-    Resource("poddisruptionbudgets", "PodDisruptionBudget", "policy", short=("pdb",)),
-    Resource("clusterroles", "ClusterRole", "rbac.authorization.k8s.io", namespaced=False),
-    Resource("clusterrolebindings", "ClusterRoleBinding", "rbac.authorization.k8s.io", namespaced=False),
-    Resource("roles", "Role", "rbac.authorization.k8s.io"),
-    Resource("rolebindings", "RoleBinding", "rbac.authorization.k8s.io"),
-    Resource("persistentvolumeclaims", "PersistentVolumeClaim", short=("pvc",)),
-    Resource("persistentvolumes", "PersistentVolume", short=("pv",), namespaced=False),
-    Resource("replicationcontrollers", "ReplicationController", short=("rc",)),
-    Resource("resourcequotas", "ResourceQuota", short=("quota",)),
-    Resource("limitranges", "LimitRange", short=("limits",)),
-    Resource("cronjobs", "CronJob", "batch", short=("cj",), everywhere=True, parts={"status": STATUS}),
-    Resource("networkpolicies", "NetworkPolicy", "networking.k8s.io", short=("netpol",)),
-    Resource("storageclasses", "StorageClass", "storage.k8s.io", short=("sc",), namespaced=False),
-    Resource("priorityclasses", "PriorityClass", "scheduling.k8s.io", short=("pc",), namespaced=False),
-    Resource(
-        "validatingwebhookconfigurations",
-        "ValidatingWebhookConfiguration",
-        "admissionregistration.k8s.io",
-        namespaced=False,
-    ),
-    Resource(
-        "mutatingwebhookconfigurations",
-        "MutatingWebhookConfiguration",
-        "admissionregistration.k8s.io",
-        namespaced=False,
-    ),
+    Resource("configmaps", "ConfigMap", short=("cm",)),
+    Resource("secrets", "Secret"),
+    Resource("jobs", "Job", "batch", everywhere=True, parts={"status": STATUS}),
+    Resource("poddisruptionbudgets", "PodDisruptionBudget", "policy", short=("pdb",), parts={"status": STATUS}),
 )
-"""Objects of a kind that the simulated cluster does not use are kept as they are written, and nothing acts on them."""
+"""Those that the simulated cluster uses. A lab adds all others of a real server (:meth:`fake_kube.store.Store.add`)."""
 
 
 def defined(definition: dict[str, Any]) -> Resource:

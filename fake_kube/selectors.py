@@ -21,6 +21,20 @@ def by_labels(text: str) -> Test:
     return lambda one: all(test(one["metadata"].get("labels") or {}) for test in tests)
 
 
+def written(selector: Object) -> str:
+    """A LabelSelector of an object, in the form that :func:`by_labels` reads."""
+    forms = {"In": "{} in ({})", "NotIn": "{} notin ({})", "Exists": "{}", "DoesNotExist": "!{}"}
+    terms = [f"{key}={value}" for key, value in sorted((selector.get("matchLabels") or {}).items())]
+    for one in selector.get("matchExpressions") or ():
+        terms.append(forms[one["operator"]].format(one["key"], ",".join(one.get("values") or ())))
+    return ",".join(terms)
+
+
+def chooses(selector: Object | None, item: Object) -> bool:
+    """An empty LabelSelector chooses every object, a missing one none."""
+    return selector is not None and by_labels(written(selector))(item)
+
+
 def _requirements(text: str) -> Iterator[Callable[[Mapping[str, str]], bool]]:
     at = 0
     while at < len(text):

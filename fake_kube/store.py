@@ -65,6 +65,11 @@ class Store:
         self.resources = {one.kind: one for one in RESOURCES}
         self._kept: dict[str, dict[tuple[str, str], Object]] = {kind: {} for kind in self.resources}
 
+    def add(self, resource: Resource) -> None:
+        """Keep objects of that kind, too."""
+        self.resources[resource.kind] = resource
+        self._kept.setdefault(resource.kind, {})
+
     # -- reading --------------------------------------------------------------------------------------------------
 
     def find(self, kind: str, namespace: str, name: str) -> Object | None:
@@ -172,9 +177,7 @@ class Store:
         if dry:
             return new
         if resource is resources.DEFINITIONS:
-            made = resources.defined(new)
-            self.resources[made.kind] = made
-            self._kept[made.kind] = {}
+            self.add(resources.defined(new))
         return self.put(self._managed(new, manager, {}, item if applies else None))
 
     def _defined(self, old: Object | None, new: Object) -> Object:

@@ -9,9 +9,10 @@ from typing import Any
 
 from fake_kube import resources
 from fake_kube.answers import Refusal
-from fake_kube.objects import Object, moment
+from fake_kube.objects import Object, moment, stamp, uid
 from fake_kube.resources import Resource
 from fake_kube.store import Change
+from harness.console import schemas
 from harness.console.cluster import LabCluster
 from harness.console.events import Events
 from harness.console.manifests import Manifests
@@ -45,6 +46,12 @@ class Objects:
         self.news = 0
         self._store = cluster.kube.store
         self._clock = cluster.kube.clock
+        for resource in schemas.served():
+            if resource.kind not in self._store.resources:
+                self._store.add(resource)
+        for item in schemas.first_objects():
+            meta = {"uid": uid(*key_of(item)), "creationTimestamp": stamp(0.0)}
+            self._store.put({**item, "metadata": item["metadata"] | meta})
         self._told = self._store.version
         self._shown: dict[Key, tuple[Object, Object]] = {}
         made = Manifests(cluster.kube, times)

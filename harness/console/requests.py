@@ -61,6 +61,8 @@ class Wanted:
     accept: str
     agent: str
     chosen: Callable[[Object], bool]
+    admit: Callable[[Object], None] = lambda _item: None
+    """Raises :class:`Refusal` if this client may not write that object."""
 
     @staticmethod
     def of(query: Mapping[str, str], accept: str, agent: str) -> Wanted:
@@ -200,7 +202,9 @@ class Requests:
     def _read(self, about: Target, item: Object, wanted: Wanted, *, patched: bool = False) -> Object:
         """As the server keeps it. Raises :class:`Refusal`."""
         strict, definition = wanted.query.get("fieldValidation") == "Strict", self._objects.definition(about.resource)
-        return schemas.read(about.resource, item, strict=strict, patched=patched, definition=definition)
+        found = schemas.read(about.resource, item, strict=strict, patched=patched, definition=definition)
+        wanted.admit(found)
+        return found
 
     def delete(self, about: Target, body: Any, wanted: Wanted) -> Object:
         options = body if isinstance(body, dict) else {}

@@ -46,6 +46,24 @@ def _recorded() -> Mapping[str, Mapping[str, Any]]:
     return found
 
 
+@cache
+def served() -> list[Resource]:
+    """The resources of a real server."""
+    known = {"scale": resources.SCALE, "status": resources.STATUS, "token": ("TokenRequest", resources.CREATE)}
+    found = []
+    for named, one in _recorded()["resources"].items():
+        group, version, kind = ["", *named.split("/")][-3:]
+        parts = {name: known[name] for name in one["parts"] if name in known}
+        how = tuple(one.get("shortNames", ())), one["namespaced"], tuple(one["verbs"]), parts
+        found.append(Resource(one["name"], kind, group, version, *how, everywhere="all" in one.get("categories", ())))
+    return found
+
+
+def first_objects() -> Iterable[Object]:
+    """The roles, bindings and priority classes of a new cluster that manifests refer to."""
+    return _recorded()["objects"].values()
+
+
 def read(
     resource: Resource, item: Object, *, strict: bool, patched: bool = False, definition: Object | None = None
 ) -> Object:

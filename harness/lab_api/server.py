@@ -14,6 +14,7 @@ import threading
 from collections import Counter
 from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine
 from contextlib import asynccontextmanager, closing, suppress
+from dataclasses import replace
 from email.utils import formatdate
 from functools import partial
 from pathlib import Path
@@ -34,6 +35,7 @@ from harness.console.requests import Asked, Requests, Target, Wanted, target
 from harness.console.times import TICK, Times
 from harness.errors import OvnswapError
 from harness.lab_api import discovery, protobuf
+from harness.lab_api.access import Access, Act, User
 from harness.lab_api.channels import PROTOCOLS, Channels, talk
 from harness.lab_api.folders import HOST
 from harness.lab_api.guarded_loop import guarded_loop
@@ -44,6 +46,7 @@ Object = dict[str, Any]
 NAME = "ovnswap-lab"
 """Of the cluster and of its only user, in the kubeconfig."""
 
+VERBS = {"GET": "get", "POST": "create", "PUT": "update", "PATCH": "patch", "DELETE": "delete"}
 SHELLS = (["sh"], ["bash"], ["/bin/sh"], ["/bin/bash"])
 
 
@@ -53,7 +56,10 @@ class ApiServer:
     def __init__(self, cluster: LabCluster, speed: float = 1.0, times: Times | None = None) -> None:
         """``times``: how cluster time passes, if not ``speed`` times as fast as ours."""
         self.cluster = cluster
-        self.token = os.urandom(16).hex()
+        self.access = Access(cluster.kube.store, NAME)
+        self.token = self.access.token
+        """It has all rights."""
+        self._restricted = False
         self.asked: list[Asked] = []
         self.port = 0
         self.call: tuple[str, tuple[int, ...]] = "", ()
@@ -181,6 +187,8 @@ class ApiServer:
     async def _typed(self, words: list[str]) -> bytes:
         """A line with the exit code and the lengths of output, errors and later output, and these; "real" for what is
         left to the real one."""
+        if self._restricted:  # the quick one asks for no rights
+            return b"real\n"
         try:
             answer: Answer = await self._kubectl.answer(words)
         except Unsure:
@@ -188,8 +196,19 @@ class ApiServer:
         said = answer.out, answer.err, answer.later
         return f"{answer.code} {' '.join(str(len(one)) for one in said)}\n".encode() + b"".join(said)
 
-    def write_kubeconfig(self, path: Path, port: int = 0) -> None:
-        """The file with which clients find this server, where it has ``port``; only its owner may read it."""
+    def token_for(self, namespace: str, name: str) -> str:
+        """A token with just the rights of the ServiceAccount ``name``: those that the lab's Roles, ClusterRoles and
+        their bindings give it at the time of each request. The account need not be there yet.
+
+        Give it to a controller as the file ``token`` of its pod, or by ``write_kubeconfig(path, port, token)``. What it
+        may not do is answered with 403 in Kubernetes' words, and noted in ``access.refused``. From now on kubectl in a
+        sandbox is always the real program, which goes by its kubeconfig."""
+        self._restricted = True
+        return self.access.token_for(namespace, name)
+
+    def write_kubeconfig(self, path: Path, port: int = 0, token: str = "") -> None:
+        """The file with which clients find this server, where it has ``port``; only its owner may read it. It gives all
+        rights, unless ``token`` is one of :meth:`token_for`."""
         url = f"https://{HOST}:{port or self.port}"
         self._authority.cert_pem.write_to_path(str(path.with_suffix(".crt")))
         authority = base64.b64encode(self._authority.cert_pem.bytes()).decode()
@@ -198,7 +217,7 @@ class ApiServer:
             "kind": "Config",
             "current-context": NAME,
             "clusters": [{"name": NAME, "cluster": {"server": url, "certificate-authority-data": authority}}],
-            "users": [{"name": NAME, "user": {"token": self.token}}],
+            "users": [{"name": NAME, "user": {"token": token or self.token}}],
             "contexts": [{"name": NAME, "context": {"cluster": NAME, "user": NAME}}],
         }
         with os.fdopen(os.open(path, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600), "w") as file:
@@ -247,9 +266,9 @@ class ApiServer:
     ) -> web.StreamResponse:
         """Who has no token gets nothing; what is refused is said as an API server says it."""
         try:
-            scheme, _, token = request.headers.get("Authorization", "").partition(" ")
-            if scheme.lower() != "bearer" or token != self.token:
-                raise Refusal(401, "Unauthorized", "Unauthorized")
+            said = request.headers
+            other = said.get("Impersonate-User", ""), said.getall("Impersonate-Group", [])
+            request[_USER] = self.access.user(said.get("Authorization", ""), *other)
             await self.times.turn(f"{request.method} {request.path_qs}")
             answer = await handler(request)
             self._carried_out(request)
@@ -282,6 +301,9 @@ class ApiServer:
 
     async def _answer(self, request: web.Request) -> web.StreamResponse:
         words = [word for word in request.path.split("/") if word]
+        is_object = words[:1] in (["api"], ["apis"]) and len(words) >= (3 if words[0] == "api" else 4)
+        if not is_object:
+            self.access.check(request[_USER], Act(request.method.lower(), request.path))
         if words[:1] in (["healthz"], ["livez"], ["readyz"]):
             return web.Response(text="ok")
         if words[:1] == ["lab"] and len(words) == 2 and words[1] in self.own:
@@ -290,19 +312,26 @@ class ApiServer:
         told = self._told(words)
         if told is not None:
             return web.json_response(told)
-        if words[:1] not in (["api"], ["apis"]) or len(words) < (3 if words[0] == "api" else 4):
+        if not is_object:
             raise Refusal(404, "NotFound", "the server could not find the requested resource")
         about = target(request.path, self.objects.resources)
         self.objects.refresh([about.resource])
         agent = request.headers.get("User-Agent", "").partition("/")[0]
         wanted = Wanted.of(request.query, request.headers.get("Accept", ""), agent)
+        wanted = replace(
+            wanted, admit=partial(self.access.check_grant, request[_USER], about.resource, about.namespace)
+        )
+        act = _act(request, about, wanted)
+        self.access.check(request[_USER], act)
+        if about.part == "exec" and self.cluster.spec.versions.kubernetes >= (1, 35):  # also by WebSocket (KEP-4006)
+            self.access.check(request[_USER], act._replace(verb="create"))
         if about.namespace == SHELLS_OF_NODES and about.name and not about.part:
             return web.json_response(_node_shell(about.name))
         if about.part == "exec":
             return await self._exec(request, about, wanted)
         if about.part == "log":
             return await self._log(request, about, wanted)
-        if request.method == "GET" and (wanted.is_true("watch") or "watch" in words[2:4]):
+        if act.verb == "watch":
             return await self._watch(request, about, wanted)
         return await self._plain(request, about, wanted)
 
@@ -334,8 +363,11 @@ class ApiServer:
 
     async def _plain(self, request: web.Request, about: Target, wanted: Wanted) -> web.Response:
         resource, method = about.resource, request.method
-        if resource in (resources.REVIEWS, resources.WHOAMI) and method == "POST":
-            return web.json_response(_reviewed(resource, await _body(request)), status=201)
+        if method == "POST" and (resource.kind.endswith("Review") and resource.verbs == resources.CREATE):
+            spec = (await _body(request)).get("spec") or {}
+            status = self.access.review(request[_USER], resource, spec)
+            review = {"apiVersion": resource.api, "kind": resource.kind, "metadata": {}, "spec": spec, "status": status}
+            return web.json_response(review, status=201)
         if method == "GET":
             if about.part == "scale":
                 return web.json_response(self._requests.scale(about, None, wanted))
@@ -343,9 +375,8 @@ class ApiServer:
                 return web.json_response(self._requests.listed(about, wanted))
             found = self.objects.get(resource, about.namespace, about.name)
             return web.json_response(self._requests.one(resource, found, wanted))
-        verbs = {"POST": "create", "PUT": "update", "PATCH": "patch", "DELETE": "delete"}
         allowed = resource.parts[about.part][1] if about.part else resource.verbs
-        if verbs.get(method) not in allowed:
+        if VERBS.get(method) not in allowed:
             raise Refusal(405, "MethodNotAllowed", "the server does not allow this method on the requested resource")
         self._note(request, f"{method} {request.path}")
         code, answer = await self._changed(request, about, wanted)
@@ -360,6 +391,11 @@ class ApiServer:
             self.cluster.kube.evict(about.namespace, about.name, dry=wanted.dry)
             self.objects.refresh()
             return 201, {"kind": "Status", "apiVersion": "v1", "metadata": {}, "status": "Success", "code": 201}
+        if about.part == "token":
+            meta = self.objects.get(about.resource, about.namespace, about.name)["metadata"]
+            status = {"token": self.access.token_for(about.namespace, about.name, meta["uid"])}
+            status["expirationTimestamp"] = self.times.stamp(self.cluster.kube.now() + 86400.0)
+            return 201, {"kind": "TokenRequest", "apiVersion": "authentication.k8s.io/v1", **body, "status": status}
         if about.part == "scale":
             return 200, self._requests.scale(about, lambda _old: body, wanted)
         if request.method == "POST":
@@ -470,6 +506,7 @@ class ApiServer:
 
 
 _ASKED = web.RequestKey[Asked | None]("asked", Asked)
+_USER = web.RequestKey[User]("user", User)
 _LOOKS = re.compile(
     r"^exec in \S+ (?!.*cluster/(kick|leave|change))"
     r"(.*cluster/(status|cid|sid)|.*get-db-storage-status|(ls|cat|test|\[|ovsdb-server) )",
@@ -498,9 +535,14 @@ def _node_shell(node: str) -> Object:
     return {"apiVersion": "v1", "kind": "Pod", "metadata": meta, "spec": spec, "status": {"phase": "Running"}}
 
 
-def _reviewed(resource: resources.Resource, body: Any) -> Object:
-    """Whoever has the token may do everything."""
-    review = {"apiVersion": resource.api, "kind": resource.kind, "metadata": {}}
-    if resource is resources.WHOAMI:
-        return {**review, "status": {"userInfo": {"username": NAME, "groups": ["system:masters"]}}}
-    return {**review, "spec": (body or {}).get("spec", {}), "status": {"allowed": True, "reason": "a lab"}}
+def _act(request: web.Request, about: Target, wanted: Wanted) -> Act:
+    """What a role has to allow (k8s.io/apiserver, pkg/endpoints/request/requestinfo.go)."""
+    verb, name = VERBS.get(request.method, request.method.lower()), about.name
+    if verb == "get" and wanted.is_true("watch"):
+        verb = "watch"
+    elif not name:
+        verb = {"get": "list", "delete": "deletecollection"}.get(verb, verb)
+    named = re.search(r"(?:^|,)metadata\.name==?([^,]+)", request.query.get("fieldSelector", ""))
+    name = name or (named[1] if named and verb in ("list", "watch") else "")
+    namespace = name if about.resource is resources.NAMESPACES else about.namespace
+    return Act(verb, "/".join(filter(None, (about.resource.name, about.part))), about.resource.group, namespace, name)

@@ -31,7 +31,7 @@ GROUPS: Mapping[str, tuple[Line, ...]] = {
         Line(f"{N} get endpointslices", "172.18.0.3"),
         Line(f"{N} get pod nobody", 'Error from server (NotFound): pods "nobody" not found', 1),
         Line("kubectl get pod", "No resources found in default namespace."),
-        Line("kubectl get runtimeclass", "the server doesn't have a resource type", 1),
+        Line("kubectl get podmetrics", "the server doesn't have a resource type", 1),
     ),
     "describing": (
         Line("kubectl describe node kube-ovn-control-plane", "Non-terminated Pods:"),

@@ -147,6 +147,20 @@ def _wait(found: Server, server: subprocess.Popen[bytes], log: Path) -> None:
 # -- schemas ----------------------------------------------------------------------------------------------------------
 
 
+_BOUND = ("cluster-admin", "system:basic-user", "system:discovery", "system:public-info-viewer")
+_USUAL = ("admin", "edit", "view")
+FIRST = {
+    ("rbac.authorization", "clusterrolebindings"): _BOUND,
+    ("rbac.authorization", "clusterroles"): (
+        *(*_BOUND, *_USUAL, "system:auth-delegator"),
+        *(f"system:aggregate-to-{name}" for name in _USUAL),
+    ),
+    ("rbac.authorization", "namespaces/kube-system/roles"): ("extension-apiserver-authentication-reader",),
+    ("scheduling", "priorityclasses"): ("system-cluster-critical", "system-node-critical"),
+}
+"""The objects of a new cluster that manifests refer to."""
+
+
 def _short(schema: dict[str, Any]) -> dict[str, Any]:
     """Without descriptions, defaults and formats."""
     named = schema.get("$ref") or next((one["$ref"] for one in schema.get("allOf", ()) if "$ref" in one), None)
@@ -170,28 +184,39 @@ def _needed(name: str, types: dict[str, Any], found: dict[str, Any]) -> None:
 
 
 def schemas(server: Server) -> dict[str, Any]:
-    """The kinds that a lab has (``group/version/kind``), and the types that they need."""
-    from fake_kube.resources import NEWER_EVENTS, RESOURCES
-
+    """Its resources, the type of each kind (``group/version/kind``), the types, and some objects of a new cluster."""
     types: dict[str, Any] = {}
     kinds: dict[str, str] = {}
-    for path in sorted({one.root for one in (*RESOURCES, NEWER_EVENTS)}):
-        for name, schema in server.get(f"/openapi/v3{path}")["components"]["schemas"].items():
+    resources = {}
+    for api in ("v1", *(one["preferredVersion"]["groupVersion"] for one in server.get("/apis")["groups"])):
+        root = "/api/v1" if api == "v1" else f"/apis/{api}"
+        listed = server.get(root)["resources"]
+        for one in (one for one in listed if "/" not in one["name"]):
+            parts = [other["name"].partition("/")[2] for other in listed if other["name"].startswith(f"{one['name']}/")]
+            said = {key: one[key] for key in ("name", "namespaced", "verbs", "shortNames", "categories") if key in one}
+            resources[f"{api}/{one['kind']}"] = said | {"parts": parts}
+        for name, schema in server.get(f"/openapi/v3{root}")["components"]["schemas"].items():
             types[name] = _short(schema)
             for one in schema.get("x-kubernetes-group-version-kind", ()):
                 kinds["/".join(filter(None, (one["group"], one["version"], one["kind"])))] = name
-    wanted = {f"{one.api}/{one.kind}" for one in (*RESOURCES, NEWER_EVENTS)}
-    kinds = {kind: name for kind, name in sorted(kinds.items()) if kind in wanted}
+    kinds = {kind: name for kind, name in sorted(kinds.items()) if kind in resources}
     found: dict[str, Any] = {}
     for name in kinds.values():
         _needed(name, types, found)
-    return {"release": server.get("/version")["gitVersion"], "kinds": kinds, "types": dict(sorted(found.items()))}
+    objects = {}
+    for path in (f"/apis/{group}.k8s.io/v1/{kind}/{name}" for (group, kind), names in FIRST.items() for name in names):
+        one = objects[path] = server.get(path)
+        one["metadata"] = {key: part for key, part in one["metadata"].items() if key in ("name", "namespace", "labels")}
+        for key in ("description", *(["rules"] if "aggregationRule" in one else [])):  # a controller writes these rules
+            one.pop(key, None)
+    parts = {"resources": resources, "kinds": kinds, "types": dict(sorted(found.items())), "objects": objects}
+    return {"release": server.get("/version")["gitVersion"], **parts}
 
 
 def written(found: dict[str, Any]) -> str:
-    """A line for each kind and type."""
+    """A line for each resource, kind, type and object."""
     parts = [f'"release": {json.dumps(found["release"])}']
-    for part in ("kinds", "types"):
+    for part in ("resources", "kinds", "types", "objects"):
         rows = (f"{json.dumps(name)}: {json.dumps(one, sort_keys=True)}" for name, one in found[part].items())
         parts.append(f'"{part}": {{\n' + ",\n".join(rows) + "\n}")
     return "{\n" + ",\n".join(parts) + "\n}\n"

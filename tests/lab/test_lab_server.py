@@ -52,9 +52,24 @@ def test_it_answers_as_an_api_server_does(lab: Lab) -> None:
     assert ask(lab, f"{DEPLOYMENT}/scale", "PATCH", removal, **pointers)[0] == 422
     assert ask(lab, "/api/v1/nodes?labelSelector=a%20b")[0] == 400
 
-    assert ask(lab, "/apis/node.k8s.io/v1/runtimeclasses")[0] == 404
+    assert ask(lab, "/apis/metrics.k8s.io/v1beta1/nodes")[0] == 404
     assert ask(lab, "/api/v1/namespaces/default", "DELETE")[0] == 403
-    assert list(lab.server.unknown) == ["GET /apis/node.k8s.io/v1/runtimeclasses"]
+    assert list(lab.server.unknown) == ["GET /apis/metrics.k8s.io/v1beta1/nodes"]
+
+
+def test_the_token_of_an_account_has_the_rights_of_its_roles(lab: Lab) -> None:
+    token = lab.server.token_for("kube-system", "robot")
+    code, found = ask(lab, DEPLOYMENT, token=token)
+    assert code == 403
+    assert 'User "system:serviceaccount:kube-system:robot" cannot get resource "deployments"' in found["message"]
+    assert ask(lab, "/apis/apps/v1", token=token)[0] == 200, "everybody may ask what there is"
+    assert ask(lab, "/lab/status", token=token)[0] == 403
+    role = {"apiGroup": "rbac.authorization.k8s.io", "kind": "ClusterRole", "name": "view"}
+    binding = {"metadata": {"name": "a"}, "roleRef": role, "subjects": [{"kind": "ServiceAccount", "name": "robot"}]}
+    assert ask(lab, "/apis/rbac.authorization.k8s.io/v1/namespaces/kube-system/rolebindings", "POST", binding)[0] == 201
+    assert ask(lab, DEPLOYMENT, token=token)[0] == 200
+    assert ask(lab, DEPLOYMENT, "DELETE", token=token)[0] == 403
+    assert [(act.verb, act.resource) for _, act in lab.server.access.refused][-1] == ("delete", "deployments")
 
 
 def test_the_command_ends_as_its_command_does(tmp_path: Any, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -151,7 +151,6 @@ REQUESTS: dict[str, tuple[Asked, ...]] = {
 }
 DIFFERENT = {
     "GET /nothing": "the real server has plain text, and no reason",
-    "GET /apis/autoscaling/v2/horizontalpodautoscalers": "nothing in a lab measures load",
 }
 
 Ask = Callable[[Asked], tuple[int, str]]
