@@ -201,6 +201,13 @@ def rollout_status(kind: str, item: Object) -> RolloutStatus:
     return RolloutStatus(True, f'deployment "{name}" successfully rolled out')
 
 
+def is_rolled_out(item: Object) -> bool:
+    """Whether the status of a DaemonSet says that each pod is made from its present template, and Ready."""
+    status = item.get("status", {})
+    counts = {status.get(name, 0) for name in ("desiredNumberScheduled", "updatedNumberScheduled", "numberReady")}
+    return len(counts) == 1 and item["metadata"].get("generation", 0) <= status.get("observedGeneration", 0)
+
+
 def _daemonset_status(name: str, spec: Object, status: Object, seen: bool) -> RolloutStatus:
     if (spec.get("updateStrategy") or {}).get("type") != "RollingUpdate":
         raise ValueError("rollout status is only available for RollingUpdate strategy type")

@@ -399,6 +399,7 @@ class ClusterView:
     _leaders: dict[Database, tuple[tuple[str, MemberStatus], ...]] = field(
         default_factory=dict, init=False, repr=False, compare=False
     )
+    _named: dict[str, Node] = field(default_factory=dict, init=False, repr=False, compare=False)
     _clusters: dict[Database, str | None] = field(default_factory=dict, init=False, repr=False, compare=False)
     """Cached, as it is asked for often."""
 
@@ -407,7 +408,9 @@ class ClusterView:
         return fact not in self.unknown
 
     def node(self, name: str) -> Node | None:
-        return next((node for node in self.nodes if node.name == name), None)
+        if not self._named:
+            self._named.update({node.name: node for node in reversed(self.nodes)})
+        return self._named.get(name)
 
     def node_at(self, address: str) -> Node | None:
         """The node whose IP is the host of ``address``."""

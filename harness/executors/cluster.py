@@ -274,7 +274,10 @@ class ClusterExecutor(Door, ABC):
         )
 
     def _look(self) -> Look:
-        """All objects as they are now."""
+        return self._read_objects(whole=True)
+
+    def _read_objects(self, *, whole: bool) -> Look:
+        """The objects as they are now; unless ``whole``, without nodes that lack the label, and pods of DaemonSets."""
         found: list[tuple[Workload, str]] = []
         central: Object | None = None
         for kind in ("Deployment", "DaemonSet"):
@@ -284,8 +287,10 @@ class ClusterExecutor(Door, ABC):
                     found.append(made)
                     central = item if made[0].name == CENTRAL else central
         addresses = next((w.env.get("NODE_IPS", "") for w, _ in found if w.name == CENTRAL), "")
-        nodes = self._values("Node", kube_objects.node, split_list(addresses))
-        containers = {w.app: container for w, container in found if w.app}
+        nodes = self._values(
+            "Node", kube_objects.node, split_list(addresses), labels="" if whole else self.installation.label[0]
+        )
+        containers = {w.app: container for w, container in found if w.app and (whole or w.kind != "DaemonSet")}
         chosen = f"app in ({','.join(sorted(containers))})"
         pods = self._values("Pod", _pod, containers, self.began, labels=chosen)
         own = [item for item, pod in pods if pod.app == CENTRAL]
@@ -393,7 +398,7 @@ class ClusterExecutor(Door, ABC):
         found = self.objects.list("Pod", self.installation.namespace, f"app={app}")
         names = tuple(item["metadata"]["name"] for item in found)
         for name in names:
-            self.delete_pod(name)
+            self._changes.delete("Pod", name)
         return names
 
 

@@ -115,9 +115,8 @@ class RestartOutdated(Step):
         workload = view.workload(self.workload)
         if workload is None:
             return None
-        if workload.strategy == "RollingUpdate" and not self._stuck(view):
+        if workload.strategy == "RollingUpdate":
             self._watch(executor)
-            return None
         restarted: list[str | None] = []
         while left := self.outdated(executor.view())[: self.at_once]:
             if again := next((pod for pod in left if restarted.count(pod.node) > 1), None):
@@ -132,13 +131,17 @@ class RestartOutdated(Step):
         return None
 
     def _watch(self, executor: Executor) -> None:
-        """Wait as long as the rollout makes progress: a thousand nodes take hours, and the deadline is for one."""
-        while left := len(self.outdated(executor.view())):
-            executor.wait(
-                lambda left=left: len(self.outdated(executor.view())) < left,  # type: ignore[misc]
-                self.deadline,
-                f"the rollout of {self.workload} to go on",
-            )
+        """Wait as long as the rollout makes progress, and no node is down: a thousand nodes take hours, and the
+        deadline is for one."""
+
+        def progress() -> tuple[int, int]:
+            """Old pods that it can still replace, and new ones by the status: in a big cluster only that tells."""
+            workload = (view := executor.view()).workload(self.workload)
+            return 0 if self._stuck(view) else len(self.outdated(view)), workload.updated if workload else 0
+
+        while (before := progress())[0]:
+            what = f"the rollout of {self.workload} to go on"
+            executor.wait(lambda: (now := progress())[0] < before[0] or now[1] > before[1], self.deadline, what)
 
     def _restart(self, executor: Executor, pods: Sequence[Pod], app: str) -> None:
         for pod in pods:
@@ -146,8 +149,10 @@ class RestartOutdated(Step):
         gone, nodes = {pod.name for pod in pods}, {pod.node for pod in pods}
 
         def back() -> bool:
-            here = [pod for pod in executor.view().pods_of(app) if pod.node in nodes]
-            return gone.isdisjoint(pod.name for pod in here) and {pod.node for pod in here if pod.ready} == nodes
+            view = executor.view()
+            live = {name for name in nodes if (node := view.node(name or "")) is not None and node.ready}
+            here = [pod for pod in view.pods_of(app) if pod.node in live]
+            return gone.isdisjoint(pod.name for pod in here) and {pod.node for pod in here if pod.ready} == live
 
         where = ", ".join(str(pod.node) for pod in pods)
         executor.wait(back, self.deadline, f"{self.workload} on {where} to be Ready again")

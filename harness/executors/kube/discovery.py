@@ -53,7 +53,8 @@ def find(api: Api, uid: str, namespace: str | None) -> Installation:
     if len(found) > 1:
         names = ", ".join(item["metadata"]["namespace"] for item in found)
         raise Refused(f"there is a deployment/{CENTRAL} in each of {names}", todo="name one of them with -n")
-    return describe(found[0], api.read("core", "list_node")["items"], uid)
+    key, _ = describe(found[0], [], uid).label
+    return describe(found[0], api.read("core", "list_node", label_selector=key)["items"], uid)
 
 
 def _deployments(api: Api, namespace: str | None) -> list[Object]:

@@ -13,6 +13,7 @@ from dataclasses import replace
 from pathlib import Path
 
 from harness.cluster import DATABASES, ClusterView, Database, NodeFiles, Report, Versions, kube_objects
+from harness.cluster.addresses import host_of
 from harness.cluster.database_copy import LAST_COPY
 from harness.cluster.rollout_order import is_updated
 from harness.cluster.statements import of_one_look
@@ -20,7 +21,7 @@ from harness.errors import BadInput, Locked, StepFailed
 from harness.executor import Capability, Reply, Timing
 from harness.executors.cluster import ClusterExecutor, Look
 from harness.executors.door import PAUSE, Object
-from harness.executors.kube import discovery, lease, ovsdb_commands, permissions
+from harness.executors.kube import big_cluster, discovery, lease, ovsdb_commands, permissions
 from harness.executors.kube.api import Api, Objects
 from harness.executors.kube.api import connect as _connect
 from harness.executors.kube.discovery import CENTRAL, Installation
@@ -97,6 +98,9 @@ class KubernetesExecutor(ClusterExecutor):
         self._silent: set[tuple[str, Database]] = set()
         self._answered_in = 0.0
         self._said: dict[tuple[str, Database], Report] = {}
+        self._big: big_cluster.BigCluster | None = None
+        self._named: set[str] = set()
+        """The nodes that each look at a big cluster asks for."""
         self._directories = Directories(api, found, self.may_change, may_create=may_create_pods)
         self.versions = self._find_versions()
         api.patience = max(api.patience, 60.0)
@@ -170,7 +174,16 @@ class KubernetesExecutor(ClusterExecutor):
         return view
 
     def _look(self) -> Look:
-        found = super()._look()
+        found = None
+        if self._big is not None:
+            told = (one.status for one in self._said.values() if one.status is not None)
+            hosts = {host_of(server.address) for status in told for server in status.servers}
+            found = self._big.completed(self._read_objects(whole=False), self._named, hosts, self.now())
+        if found is None:
+            found = self._read_objects(whole=True)
+            self._named.update(node.name for node in found.nodes if self.installation.label[0] in node.labels)
+            if len(found.nodes) > big_cluster.NODES:
+                self._big = big_cluster.BigCluster(self.objects, self.installation.namespace, self.began, found)
         central = next((one for one in found.workloads if one.name == CENTRAL), None)
         pods = [pod for pod in found.pods if pod.app == CENTRAL and pod.active]
         self._rolling = central is not None and not central.paused and not all(is_updated(pod, central) for pod in pods)
@@ -248,6 +261,7 @@ class KubernetesExecutor(ClusterExecutor):
         return self.objects.list("Pod", self.installation.namespace, labels, fields)
 
     def _need_node(self, node: str) -> Object:
+        self._named.add(node)
         item = self.objects.find("Node", "", node)
         if item is None:
             raise BadInput(f"there is no node {node}")
@@ -271,6 +285,10 @@ class KubernetesExecutor(ClusterExecutor):
             return Reply(1, f"no ovn-central container runs on {node}")
         self._about_to_change()
         return ovsdb_commands.tell(self.api, place, database, f"{command[0]} of {database}", *command)
+
+    def delete_pod(self, pod: str) -> None:
+        if self._big is None or self._big.restarts(pod):
+            super().delete_pod(pod)
 
     def _about_to_change(self) -> None:
         self.may_change()

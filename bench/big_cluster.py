@@ -1,0 +1,70 @@
+"""Requests and bytes that a replacement asks of the API server, by the executor for real clusters on a simulated one:
+``python bench/big_cluster.py [--nodes 2000] [--dead]``, in the root and with the Python of the checkout to measure.
+
+The lab's objects are smaller than real ones. ovs-ovn restarts on one node in twenty at a time."""
+
+from __future__ import annotations
+
+import argparse
+import json
+import sys
+import tempfile
+from collections import Counter
+from contextlib import closing
+from importlib import import_module
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from harness.cluster import Versions
+from harness.cluster.faults import Fault, FaultKind
+from harness.cluster.spec import ClusterSpec
+from harness.executors.sim.executor import SimulatedExecutor
+from harness.procedures.wanted import Wanted, make
+from harness.runner.session import JudgedSession
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--nodes", type=int, default=2000)
+    parser.add_argument("--dead", action="store_true", help="the node that leaves has no power")
+    asked = parser.parse_args()
+    nodes = tuple((f"node{number}", f"10.0.{number // 250}.{number % 250 + 1}") for number in range(asked.nodes))
+    spec = ClusterSpec(spares=asked.nodes - 3, nodes=nodes, versions=Versions((1, 30), "v1.13.15", "3.1"))
+    sys.path.append("tests/operate")
+    door, counted = import_module("support_door"), Counter[str]()
+    request, sizes = door.LabApi.request, dict[tuple[str, str], int]()
+
+    def size(item: Any) -> int:
+        meta = item.get("metadata", {})
+        if (key := (meta.get("uid", ""), meta.get("resourceVersion", ""))) not in sizes:
+            sizes[key] = len(json.dumps(item))
+        return sizes[key]
+
+    def counting(*words: Any, **options: Any) -> Any:
+        answer = request(*words, **options)
+        items = answer.get("items", [answer])
+        counted.update(requests=1, bytes=sum(map(size, items)), lists=len(items) >= asked.nodes)
+        return answer
+
+    with (
+        closing(SimulatedExecutor(spec)) as lab,
+        pytest.MonkeyPatch.context() as patch,
+        tempfile.TemporaryDirectory() as folder,
+    ):
+        rolling = {"updateStrategy": {"rollingUpdate": {"maxSurge": max(1, asked.nodes // 20)}}}
+        lab.kube.store.patch("DaemonSet", "kube-system", "ovs-ovn", {"spec": rolling})
+        if asked.dead:
+            lab.inject(Fault(FaultKind.NODE_DOWN, ("node2",)))
+            lab.sleep(60.0)
+        patch.setattr(door.LabApi, "request", counting)
+        real, began = door.through_the_door(lab, Path(folder), patch), lab.now()
+        plan = make(Wanted("guarded", "replace", "node2", "node3"), real.view(), real.files)
+        attempt = JudgedSession(real, plan=plan).attempt(plan)
+        print(f"{attempt.how} after {lab.now() - began:.0f} s of the cluster {attempt.reason}")
+    print(f"{counted['requests']} requests, {counted['bytes'] / 1e6:.1f} MB; {counted['lists']} lists of all")
+
+
+if __name__ == "__main__":
+    main()
