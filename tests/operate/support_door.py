@@ -72,7 +72,7 @@ class LabApi(kube_api.Api):
         match = METHOD.fullmatch(method)
         assert match is not None, method
         verb, noun = match.groups()
-        kind = next(one for one in resources.RESOURCES if one.kind.lower() == noun.replace("_", ""))
+        kind = next(one for one in self.objects.resources if one.kind.lower() == noun.replace("_", ""))
         rest = list(args)
         name = rest.pop(0) if verb in ("read", "patch", "delete", "replace") else ""
         namespace = rest.pop(0) if "_namespaced_" in method else ""
