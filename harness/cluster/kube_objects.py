@@ -265,9 +265,13 @@ def _is_known(field: str, template: Object, made: Object) -> bool:
     return "@" in there or there == wanted
 
 
-def changers(item: Object, but: str) -> str:
-    """The last other managers of the object's fields, from ``managedFields``, as `` by NAME``; "" if there are none."""
-    fields: Iterable[Object] = item["metadata"].get("managedFields") or []
+def changers(item: Object, but: str, before: Object | None = None) -> str:
+    """The last other manager of the object's fields since it was as ``before``, as `` by NAME``; "" if there is none:
+    taking a field away leaves no mark in ``managedFields``."""
+    known = {
+        (f.get("manager"), f.get("time")) for f in (before["metadata"].get("managedFields") or [] if before else [])
+    }
+    fields = [f for f in item["metadata"].get("managedFields") or [] if (f.get("manager"), f.get("time")) not in known]
     others = [f for f in fields if f.get("manager") != but and "kube-controller-manager" not in f.get("manager", "")]
     last = max(others, key=lambda f: f.get("time") or "", default=None)
     return f" by {last['manager']} at {last.get('time', 'an unknown time')}" if last is not None else ""

@@ -113,5 +113,5 @@ def conclude(context: click.Context, outcome: Outcome, how: Run) -> None:
     if outcome.exit_code is not ExitCode.OK:
         found = (*outcome.broken, *(outcome.end.problems if outcome.end is not None else ()))
         end = "there was an outage" if outcome.end is None or found[0] in outcome.outages else "the end is not in order"
-        say(f"ovnswap: failed: every step was done, and {end}: {found[0]}")
+        say(f"ovnswap: failed: every step was done, and {end}: {found[0]} -> ovnswap status")
         context.exit(outcome.exit_code)

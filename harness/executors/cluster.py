@@ -109,7 +109,7 @@ class Changer:
         before = self._known.get((kind, item["metadata"]["name"]))
         if before is None or _generation(before) == _generation(item):
             return
-        old, new, who = before["spec"], item["spec"], kube_objects.changers(item, FIELD_MANAGER)
+        old, new, who = before["spec"], item["spec"], kube_objects.changers(item, FIELD_MANAGER, before)
         fields = {*kube_objects.unlike(new, old), *kube_objects.unlike(old, new)} - {"paused"} or {"paused"}
         raise StepFailed(
             f"{noun} was changed meanwhile{who} (generation {_generation(before)}, now {_generation(item)}): "

@@ -285,7 +285,7 @@ def test_a_live_run_keeps_its_lock_whatever_clocks_say(
         first.acquire("run-1")
         _age(server, host="elsewhere")
         second = kubernetes.connect(kubeconfig(tmp_path / "other", ahead.url), "lab", UID)
-        with pytest.raises(Locked, match="run run-1"):
+        with pytest.raises(Locked, match=r"run run-1, .*; renewed 0 s ago"):
             second.acquire("run-2")
         first.may_change()
 

@@ -173,6 +173,7 @@ class Lock:
             item = self._api.find("leases", "read_namespaced_lease", NAME, self._namespace)
             before = _holder(item, self._api) if item is not None else None
             if before is not None and (before.at_work or (not _dead(before) and self._is_renewed(before))):
+                before = before if before.live else dataclasses.replace(before, age=0.0)  # its clock is another one
                 raise Locked(
                     f"somebody else works on this cluster: {before.words()}",
                     why="two runs at once lose the majority",
