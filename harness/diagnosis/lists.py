@@ -57,10 +57,14 @@ def changes(view: ClusterView) -> Iterator[tuple[Step, frozenset[str]]]:
             yield SetEnv(client.kind, client.name, "OVN_DB_IPS", wanted(view)), differ
 
 
-def typed(view: ClusterView, about: Iterable[str]) -> tuple[str, ...]:
+def typed(view: ClusterView, about: Iterable[str], *, begun: bool = False) -> tuple[str, ...]:
     """The commands that set all lists right, if one of them is wrong for one of the hosts ``about``; or at all, if that
-    names none."""
+    names none. ``begun``: a run that is not over has set them, so only a listed member's pod is brought back."""
     found = list(changes(view))
+    if begun:
+        podless = {host for host in view.node_ips if view.central_pod(view.name_at(host)) is None}
+        podless &= health.all_member_hosts(view)
+        found = [(step, hosts) for step, hosts in found if isinstance(step, Label | Scale) and hosts & podless]
     if (about := frozenset(about)) and all(about.isdisjoint(hosts) for _, hosts in found):
         return ()
     lines = [(step, command) for step, _ in found for command in step.commands(view)]

@@ -88,7 +88,7 @@ class WaysOut:
             return check
         nodes = self._nodes(check)
         dead = bool(check.hosts and nodes) and not any(node.ready for node in nodes)  # no list gives these their pods
-        if not (dead or self._begun) and (typed := lists.typed(self._view, check.hosts)):
+        if not dead and (typed := lists.typed(self._view, check.hosts, begun=self._begun)):
             todo = f"set Kubernetes' lists to the members that raft has{self._meant(check)}"
             return replace(check, todo=todo, commands=typed)
         moved = "" if tried else self._moved()

@@ -381,30 +381,26 @@ class RollNextPod(Step):
         return None
 
     def _misplaced(self, view: ClusterView) -> Problem | None:
-        """Whether a member's new pod would find no node, or one where it can't start."""
-        key, value = view.label
-        taken = {pod.node for pod in view.pods_of(CENTRAL) if pod.active and pod.ready}
-        members = health.all_member_hosts(view)
-        for node in view.nodes if not is_reserved(key) else ():
-            listed, labelled = node.address in view.node_ips, node in view.labelled()
-            if labelled == listed or node.name in taken or self.leaver == node.address or self.last == node.name:
+        """Whether a member's new pod would not be made, find no node, or one where it can't start."""
+        (key, value), central, again = view.label, view.workload(CENTRAL), "then run the same command again"
+        pods, members = [pod for pod in view.pods_of(CENTRAL) if pod.active], health.all_member_hosts(view)
+        taken, placed = {pod.node for pod in pods if pod.ready}, view.labelled()
+        for node in view.nodes:
+            listed, labelled, member = node.address in view.node_ips, node in placed, node.address in members
+            if node.name in taken or self.leaver == node.address or self.last == node.name:
                 continue
-            if listed and node.address in members:
-                seen, why, change = (
-                    f"{node.name} has lost the label {key}",
-                    "a member's pod has no node",
-                    f"{key}={value}",
-                )
-            elif labelled and node.address not in members:
-                seen, why, change = (
-                    f"{node.name} has got the label {key}",
-                    "a member's pod can't start there",
-                    f"{key}-",
-                )
-            else:
-                continue
-            todo = f"kubectl label node {word(node.name)} {word(change)}, then run the same command again"
-            return Problem(seen, why, todo, fatal=True)
+            label = f"kubectl label node {word(node.name)}"
+            if listed and member and not labelled and not is_reserved(key):
+                todo = f"{label} {word(f'{key}={value}')}, {again}"
+                return Problem(f"{node.name} has lost the label {key}", "a member's pod has no node", todo, fatal=True)
+            if labelled and not listed and not member and not is_reserved(key):
+                seen, todo = f"{node.name} has got the label {key}", f"{label} {word(f'{key}-')}, {again}"
+                return Problem(seen, "a member's pod can't start there", todo, fatal=True)
+            full = central is not None and len(pods) >= central.replicas
+            if listed and member and node.ready and full and all(pod.node not in (None, node.name) for pod in pods):
+                seen = f"{CENTRAL} has no replica left for {node.name}: {managers.changed(central)}"
+                todo = f"{Scale(CENTRAL, len(pods) + 1).commands(view)[0]}, {again}"
+                return Problem(seen, "a member has no pod", todo, fatal=True)
         return None
 
     def _shut_out(self, view: ClusterView, workload: Workload, victim: Pod) -> Problem | None:

@@ -22,9 +22,10 @@ from harness.executors.kube.executor import KubernetesExecutor
 from harness.executors.sim.executor import SimulatedExecutor
 from harness.procedures.plan import Plan
 from harness.procedures.wanted import Wanted, make
+from harness.procedures.ways_out import diagnose
 from harness.runner import Progress, run
 from harness.runner.session import JudgedSession
-from harness.steps import RollNextPod
+from harness.steps import RollNextPod, Scale
 
 RECENT = Versions((1, 30), "v1.13.15", "3.1")
 NODES = [f"kube-ovn-control-plane{number}" for number in ("", 2, 3, 4)]
@@ -189,6 +190,32 @@ def test_a_change_that_somebody_holds_back_is_no_part_of_our_plan(
     change(lab, paused=True)
     with pytest.raises(Refused, match=r"its pods lack a change of containers.ovn-central.image by helm at"):
         planned(real, "remove", NODES[2])
+
+
+def test_a_member_whose_pod_is_scaled_away_gets_it_back(lab: SimulatedExecutor, real: KubernetesExecutor) -> None:
+    """The chart counts the labelled nodes, of which the run has just taken one."""
+    resume, plan = real.resume, planned(real, "remove", NODES[2])
+
+    def upgrade(workload: str) -> None:
+        resume(workload)
+        lab.kube.store.patch("Deployment", "kube-system", CENTRAL, {"spec": {"replicas": 2}}, manager="helm")
+
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(real, "resume", upgrade)
+        with pytest.raises(StepFailed, match=r"no replica left for .*-> kubectl scale .* --replicas=3, then"):
+            run(real, plan)
+    assert held(lab)
+    assert lab.now() < 60.0
+    lab.sleep(60.0)
+    first, *_ = diagnose(lab.view(), begun=True)
+    assert first.commands == Scale(CENTRAL, 3).commands(lab.view())
+
+
+def test_nobody_is_blamed_for_a_field_that_was_taken_away(lab: SimulatedExecutor, real: KubernetesExecutor) -> None:
+    real.pause(CENTRAL)
+    lab.kube.store.patch("Deployment", "kube-system", CENTRAL, {"spec": {"paused": None}}, manager="kubectl")
+    with pytest.raises(StepFailed, match=r"was changed meanwhile( by kubectl at \S+)? \(generation .*: paused"):
+        real.scale(CENTRAL, 4)
 
 
 def test_an_election_takes_as_long_as_the_servers_timers_say(lab: SimulatedExecutor, real: KubernetesExecutor) -> None:
