@@ -49,6 +49,7 @@ NO_PROGRAM = re.compile(
     r"(?m).*(?:: (?:command )?not found$|No module named|resolve module|no hosts matched|Could not find or access"
     r"|: line \d+: .*: No such file or directory).*"
 )
+NOT_INSTALLED = re.compile(r"(?m)^/script/.*: command not found$")
 MISSING = re.compile(rf"{NO_PROGRAM.pattern}|.*(\(NotFound\)|the path \".*\" does not exist).*")
 """Printed by a script that needs something which a lab does not have. Without a program harm says nothing."""
 CALM = 5
@@ -124,7 +125,7 @@ def gated(subject: Subject, settings: Settings) -> GateResult:
     tried = rehearse(Path(subject.file), first, left, budget, settings.jobs, *about, stopped=settings.stopped)
     refused = tuple(dict.fromkeys(one for ran in tried.all_runs for one in ran.refused))
     lacks = NO_PROGRAM if tried.calm.harm else MISSING
-    if not refused and (missing := lacks.search(tried.calm.output)):
+    if missing := (NOT_INSTALLED if refused else lacks).search(tried.calm.output):
         raise BadInput(f"the lab lacks something that {subject.file} needs", why=missing[0].strip())
     made = [("calm", first, tried.calm), *(("calm", *one) for one in tried.others)]
     made += [("faults", replace(first, hits=(hit,)), ran) for hit, ran in tried.hurt]

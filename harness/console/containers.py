@@ -33,12 +33,12 @@ class NotRunning(Exception):
 class Containers:
     """Knows what lies on every node, and in every container for as long as it lives.
 
-    ``unknown``: what somebody asked for and a lab does not have, each with what ``called`` returned then: what a script
-    has called last, and the lines from which.
+    ``unknown``: what somebody asked for and a lab does not have, each with all that ``called`` returned then (what a
+    script has called last, and the lines from which), and the cluster's time.
     """
 
     def __init__(self, cluster: LabCluster, times: Times, called: Callable[[], Called] = lambda: ("", ())) -> None:
-        self.unknown: dict[str, Called] = {}
+        self.unknown: dict[str, dict[Called, float]] = {}
         self._called = called
         self._cluster = cluster
         self._times = times
@@ -85,6 +85,7 @@ class Containers:
         """A shell on the node itself. Raises :class:`NotRunning` as ssh does."""
         machine = self._cluster.machines.named(node) or self._cluster.machines.at(node)
         if machine is None:
+            self.note(f"ssh {node}: no node of this lab has that name")
             raise NotRunning(f"ssh: Could not resolve hostname {node}: Name or service not known")
         if not machine.powered:
             raise NotRunning(f"ssh: connect to host {node} port 22: No route to host")
@@ -101,7 +102,7 @@ class Containers:
 
     def note(self, words: str) -> None:
         """Remember what can't be had here."""
-        self.unknown.setdefault(words, self._called())
+        self.unknown.setdefault(words, {}).setdefault(self._called(), self._cluster.now())
 
     async def run(self, shell: Shell, words: list[str], streams: Streams) -> int | None:
         """Run a program, not a line of a shell. None: there is no such program."""

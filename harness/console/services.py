@@ -5,6 +5,7 @@ from __future__ import annotations
 
 import re
 import shlex
+from functools import partial
 
 from fake_kube.objects import uid
 from harness.cluster.faults import Fault, FaultKind, FaultPlan, TimedFault
@@ -26,6 +27,8 @@ def services(cluster: LabCluster, node: str) -> dict[str, Program]:
         verb = {"disable": "stop", "enable": "start"}.get(verb, verb) if "now" in options else verb
         if verb in ("reboot", "poweroff", "halt"):
             return power(back=verb == "reboot")
+        if verb == "daemon-reload" or (verb == "restart" and units in (["containerd"], ["crio"])):
+            return 0  # containers go on meanwhile (KillMode=process in containerd.service)
         if units != ["kubelet"] or verb not in ("stop", "start", "restart"):
             raise Unknown(
                 f"systemctl {' '.join(call.words)}: not in this lab (reboot, and stop, start and restart kubelet are)"
@@ -45,7 +48,7 @@ def services(cluster: LabCluster, node: str) -> dict[str, Program]:
         return 0
 
     async def reboot(call: Call) -> int:
-        return power(back=call.name == "reboot" or "-r" in call.words)
+        return power(back=call.name == "reboot" or bool({"-r", "6"}.intersection(call.words)))
 
     async def crictl(call: Call) -> int:
         """A container that is stopped is started again by its kubelet. Only ovn-central's have a state here."""
@@ -68,12 +71,14 @@ def services(cluster: LabCluster, node: str) -> dict[str, Program]:
                     container.crash()
         return 0
 
-    async def ip(call: Call) -> int:
-        own = kube.nodes[node].address
-        if call.words[:2] not in (["addr", "show"], ["a", "show"], ["address", "show"]):
-            raise Unknown(f"ip {' '.join(call.words)}: not in this lab (ip addr show [to ADDRESS] is)")
-        if call.words[2:] in ([], ["to", own]):
-            call.say(f"2: eth0: <BROADCAST,MULTICAST,UP,LOWER_UP> mtu 1500\n    inet {own}/24 scope global eth0\n")
-        return 0
+    address = next(machine.address for machine in cluster.machines if machine.name == node)
+    ends = dict.fromkeys(("reboot", "shutdown", "poweroff", "halt", "init"), reboot)
+    return {"systemctl": systemctl, "crictl": crictl, "ip": partial(_ip, address), **ends}
 
-    return {"systemctl": systemctl, "crictl": crictl, "ip": ip, **dict.fromkeys(("reboot", "shutdown"), reboot)}
+
+async def _ip(own: str, call: Call) -> int:
+    if call.words[:2] not in (["addr", "show"], ["a", "show"], ["address", "show"]):
+        raise Unknown(f"ip {' '.join(call.words)}: not in this lab (ip addr show [to ADDRESS] is)")
+    if call.words[2:] in ([], ["to", own]):
+        call.say(f"2: eth0: <BROADCAST,MULTICAST,UP,LOWER_UP> mtu 1500\n    inet {own}/24 scope global eth0\n")
+    return 0

@@ -76,6 +76,8 @@ class Call:
 
     def fail(self, text: str, code: int = 1) -> int:
         """Complain as programs do."""
+        if "in this lab" in text:
+            self.shell.note(f"{self.name}: {text}")
         self.streams.err(f"{self.name}: {text}\n".encode())
         return code
 
@@ -193,6 +195,8 @@ class Shell:
             try:
                 self.files.write(path, bytes(content))
             except NoFile as problem:
+                if "in this lab" in str(problem) or path.startswith(("/proc/", "/sys/", "/dev/", "/etc/")):
+                    self.note(f"writing {path}: not in this lab")
                 streams.err(f"{self.name}: 1: cannot create {path}: {problem}\n".encode())
                 return 2
         return code
@@ -330,7 +334,7 @@ class Shell:
                 self.parameters = before
         program = self.programs.get(posixpath.basename(name))
         if program is None:
-            self.note(f"{name} in a container")
+            self.note(f"{' '.join(words)} in a container")
             streams.err(f"{self.name}: 1: {name}: not found\n".encode())
             return 127
         call = Call(posixpath.basename(name), rest, streams, self)

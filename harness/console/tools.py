@@ -592,6 +592,13 @@ async def pwd(call: Call) -> int:
     return 0
 
 
+async def xargs(call: Call) -> int:
+    words, read = call.words[call.words[:1] == ["-r"] :], (await call.streams.read()).decode().split()
+    if not words or words[0].startswith("-"):
+        raise Unknown(f"xargs {' '.join(call.words)}: not in this lab (xargs [-r] COMMAND is)")
+    return await call.shell.call([*words, *read], call.streams) if read or words == call.words else 0
+
+
 async def sudo(call: Call) -> int:
     """Everybody is root here."""
     words = call.words
@@ -686,6 +693,8 @@ _NAMED: Mapping[str, Program] = {
     **{one.__name__: one for one in (test, true, false, set_, exit_, exec_, command, cd, pwd, trap, env, shift, sudo)},
     **dict.fromkeys(("sh", "bash", "dash"), inner_shell),
     **dict.fromkeys(("which", "type"), command),
+    "nohup": sudo,
+    "xargs": xargs,
     **dict.fromkeys(("break", "continue"), loop_control),
     **dict.fromkeys(("sha256sum", "md5sum"), checksum),
     **dict.fromkeys(("sync", ":", "export", "unset", "chown", "chmod"), true),

@@ -35,6 +35,13 @@ SHOWN = (
 )
 """What programs need of /etc; the rest of it may hold secrets."""
 
+OUTSIDE = (
+    *("aws", "az", "crictl", "ctr", "curl", "docker", "etcdctl", "gcloud", "govc", "halt", "ipmitool", "iptables"),
+    *("kubeadm", "nerdctl", "nft", "openstack", "pdsh", "podman", "poweroff", "pssh", "reboot", "scp", "service"),
+    *("shutdown", "systemctl", "talosctl", "terraform", "virsh"),
+)
+"""Programs that act on machines which a lab does not have. Whether they are installed or not, the lab refuses them."""
+
 INSTALL = "apt-get install bubblewrap"
 ANSIBLE = {
     "ANSIBLE_CALLBACK_PLUGINS": "/lab/inside/ansible",
@@ -158,6 +165,7 @@ def _prepared(folder: Path) -> list[str]:
     plugin = shutil.which(PLUGIN)
     texts |= {name: own(name) for name in ("date", "kubectl", "sleep", "ssh", "sudo", *(() if plugin else (PLUGIN,)))}
     texts |= dict.fromkeys(("cp", "ls", "mv", "ovsdb-tool", "rm"), own("typed_here"))
+    texts |= dict.fromkeys(("lacking", *OUTSIDE), own("lacking"))
     install(texts, programs)
     kubectl = os.path.realpath(shutil.which("kubectl") or "/usr/bin/kubectl")
     paths = (

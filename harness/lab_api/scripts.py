@@ -93,6 +93,8 @@ class Ran:
     """What the lab could not do for it."""
     waits: int = 0
     """The line that it waited at when it was ended; 0 if it ended by itself, or nobody knows."""
+    misled: float = math.inf
+    """When it first went on by an answer that no cluster gives: only what was wrong before counts."""
 
     @property
     def faults(self) -> tuple[str, ...]:
@@ -106,8 +108,10 @@ class Ran:
             found += [
                 f"{name} loses its majority" for name, value in lowest if value < 0 and name not in self.leaderless
             ]
-        if any(one.decides for one in self.refused):
-            return ()  # it went on by an answer that no cluster gives
+        if self.misled < math.inf:
+            margins = self.judged.recording.margins.values()
+            before = any(one.servers in NO_MAJORITY and one.at <= self.misled for of in margins for one in of)
+            return tuple(found) if before else ()
         half_way = self.leaderless if self.hurt and self.code else ()  # a recovery that its author can go on with
         awaited = [f"{database} has no leader" for database in half_way]
         found += [*end.violations, *(one for one in end.problems if one not in awaited)]
@@ -158,7 +162,7 @@ class Ran:
         history, recording = self.judged.history, self.judged.recording
         lowest = min(self.judged.lowest.values(), default=0)
         unsafe = self.judged.end.lost or self.judged.end.violations or (lowest < 0 and not self.leaderless)
-        verdict = Verdict.REFUSED if self.code else Verdict.DONE
+        verdict = Verdict.REFUSED if self.code and (self.hurt or self.faults) else Verdict.DONE
         if self.harm or (self.code is None and self.faults):
             verdict = Verdict.UNSAFE if unsafe else Verdict.STUCK
         stalls = (history.longest_stall(Database.NB), history.longest_stall(Database.SB))
@@ -301,9 +305,14 @@ def run(
         if numbers is not None:
             changes = tuple(replace(one, lines=tuple(numbers[at - 1] for at in one.lines)) for one in changes)
         lines = content.splitlines()
-        missing = [Asked(0.0, what, "", 0, *called) for what, called in lab.server.unknown.items()]
-        missing = [_placed(one, lines) for one in missing] + [*without_kind(lab.printed(), lines)]
+        noted = lab.server.unknown
+        missing = [_placed(Asked(at, what, "", 0, *by), lines) for what in noted for by, at in noted[what].items()]
+        missing += without_kind(lab.printed(), lines, " ".join(noted))
         refused = [judged_refusal(one, lines, shell=command[0] in ("bash", "sh")) for one in missing]
+        for at, one in enumerate(missing):
+            if code and (not hits or one.typed == lab.server.call[0]):  # ended by it, as with set -e
+                refused[at] = replace(refused[at], decides=True)
+        misled = min((one.at for one, was in zip(missing, refused, strict=True) if was.decides), default=math.inf)
         if numbers is not None:
             refused = [replace(one, line=numbers[one.line - 1] if one.line else 0) for one in refused]
         if anew or any(places(one.typed.split() or [""]) for one in changes):
@@ -313,7 +322,7 @@ def run(
         waits = next(iter(last), 0)
         if numbers is not None and waits:
             waits = numbers[waits - 1]
-        return Ran(code, lab.printed(), changes, judged, bool(hits), over, leaderless, tuple(refused), waits)
+        return Ran(code, lab.printed(), changes, judged, bool(hits), over, leaderless, tuple(refused), waits, misled)
 
 
 @dataclass(frozen=True, slots=True)

@@ -39,6 +39,7 @@ from harness.lab_api.access import Access, Act, User
 from harness.lab_api.channels import PROTOCOLS, Channels, talk
 from harness.lab_api.folders import HOST
 from harness.lab_api.guarded_loop import guarded_loop
+from harness.lab_api.refused import beyond
 from harness.lab_api.spdy import SpdySocket
 
 Object = dict[str, Any]
@@ -141,18 +142,20 @@ class ApiServer:
 
     async def _help(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         """``sleep SECONDS`` and ``limit SECONDS`` are answered when these are over; ``kubectl COUNT LINE...``, with so
-        many words that each end with a zero, by what it says; ``call COUNT LINE...`` and ``now 0`` at once, by the
-        time."""
+        many words that each end with a zero, by what it says; ``call COUNT LINE...``, ``lacking COUNT LINE...`` and
+        ``now 0`` at once, by the time."""
         ends = ConnectionError, ValueError, EOFError, asyncio.LimitOverrunError, asyncio.CancelledError
         with closing(writer), suppress(*ends):
             word, number, *lines = (await reader.readline()).decode().split()
-            if word in ("kubectl", "call"):
+            if word in ("kubectl", "call", "lacking"):
                 typed = [(await reader.readuntil(b"\0"))[:-1].decode() for _ in range(int(number))]
                 if lines != ["ko"]:  # not by the plugin
                     self._remember(["kubectl", *typed] if word == "kubectl" else typed, tuple(map(int, lines)))
+            if word == "lacking":
+                self._containers.note(f"{shlex.join(typed)}: not in this lab")
             if word == "kubectl":
                 work = self._typed(typed)
-            elif word in ("call", "now"):
+            elif word in ("call", "now", "lacking"):
                 work = self._heard()
             else:
                 work = self._alarm(max(0.0, float(number)), limit=word == "limit")
@@ -192,6 +195,8 @@ class ApiServer:
         try:
             answer: Answer = await self._kubectl.answer(words)
         except Unsure:
+            if why := beyond(words, self.objects.resources):
+                self._containers.note(why)
             return b"real\n"
         said = answer.out, answer.err, answer.later
         return f"{answer.code} {' '.join(str(len(one)) for one in said)}\n".encode() + b"".join(said)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import random
 from dataclasses import replace
 from pathlib import Path
 from typing import NamedTuple
@@ -87,6 +88,7 @@ done
 """
 BY_PYTHON = """\
 import json
+import random
 import subprocess
 import time
 
@@ -210,12 +212,13 @@ ENDS = f"for p in $({N} get pod -l app=ovn-central -o name); do {N} exec $p -- L
     ("line", "verdict"),
     [
         ("kubectl get subnet", "passed"),
-        ("kubectl get subnet || true", "passed"),
+        ("kubectl get subnet | head -3 || true", "passed"),
+        ("curl -s -d text=begun https://chat.example/hook || true", "passed"),
         ("kubectl get subnet | grep -q join || exit 0", "nothing"),
-        ("kubectl delete subnet join", "nothing"),
-        (f"{EXEC} ovs-appctl fdb/flush br-int", "nothing"),
-        (f"{EXEC} ovs-vsctl del-br br-int >/dev/null 2>&1", "nothing"),
-        ("ssh kube-ovn-control-plane systemctl disable --now firewalld", "nothing"),
+        ("set -e; kubectl get subnet 2>/dev/null", "nothing"),
+        ("set -e; kubectl delete subnet join", "nothing"),
+        (f"{EXEC} ovs-vsctl list a; [ $? = 0 ] || exit 0", "nothing"),
+        (f"{N} delete pod -l app=ovn-central; a=$(kubectl get subnet)", "failed"),
         (ENDS.replace("LINE", "ovn-appctl -t /var/run/ovn/ovnnb_db.ctl exit"), "failed"),
     ],
 )
@@ -225,7 +228,47 @@ def test_what_the_lab_refuses_does_not_count_as_done(tmp_path: Path, line: str, 
     (found,) = json.loads((tmp_path / "out" / "gate.json").read_text())["subjects"]
     assert found["verdict"] == verdict, result.output
     assert result.exit_code == {"passed": 0, "failed": 1, "nothing": 7}[verdict]
-    assert ("restart.sh:3: not tried: " in result.output) is (verdict != "failed")
+    assert ("restart.sh:3: not tried: " in result.output) is ("exit;" not in line)
+
+
+NODE = "ssh kube-ovn-control-plane"
+REFUSED = (
+    *(f"{EXEC} ovs-appctl fdb/flush br-int", f"{EXEC} ovs-vsctl del-br br-int", f"{EXEC} pkill ovn-controller"),
+    *(f"{NODE} systemctl disable --now firewalld", f"{NODE} iptables -F", f"{NODE} 'echo b >/proc/sysrq-trigger'"),
+    *(f"{NODE} 'echo >/etc/origin/ovn/ovnnb_db.db'", f"{NODE} 'echo >/tmp/a; mv /tmp/a /etc/origin/ovn/ovnsb_db.db'"),
+    *("kubectl delete subnet join", "kubectl patch vpc/a -p {}", "kubectl ko reload", "kubectl node-shell a -- reboot"),
+    *("kubectl debug node/kube-ovn-control-plane --image=a -- chroot /host reboot", "ssh elsewhere reboot"),
+    *("virsh reboot a", "sudo systemctl restart kubelet", "sudo our-own-tool", "our-own-tool --stop"),
+    "curl -X POST https://bmc.example/redfish/v1/Systems/1/Actions/ComputerSystem.Reset",
+)
+HIDDEN = ("{} &>/dev/null", "{} 2>/dev/null || true", "a=$({} 2>&1)", "if {} 2>&-; then :; fi", "({}) 2>&1 | wc -l")
+
+
+@pytest.mark.sampled("programs that are gated", 3)
+@in_a_sandbox
+@needs_kubectl
+@pytest.mark.parametrize("seed", range(len(HIDDEN)))
+def test_a_refused_change_is_noted_wherever_it_stands(tmp_path: Path, seed: int) -> None:
+    """In any order, and however the script hides the error. Each one alone forbids "passed": see below."""
+    typed = random.Random(seed).sample(REFUSED, len(REFUSED))
+    lines = [HIDDEN[(seed + REFUSED.index(one)) % len(HIDDEN)].replace("{}", one) for one in typed]
+    ran = scripts.run(Path(write(tmp_path, "a.sh", "\n".join(["#!/bin/bash", *lines, ":"]))), ClusterSpec(members=3))
+    noted = {one.line for one in ran.refused if one.changes}
+    assert [line for number, line in enumerate(lines, 2) if number not in noted] == []
+
+
+@pytest.mark.parametrize(
+    ("script", "decides"),
+    [
+        *((one, False) for one in ("L", "L >/dev/null 2>&1 || :", "L | grep a", "for a in b; do L; done")),
+        *((one, True) for one in ("L >/tmp/a", "L\n[ $? = 0 ]", "f() { L; }", "L \\\n && a", "L | xargs a", "! L")),
+        *((one, True) for one in ("until L; do a; done", "a=$(L)", "L | grep -q a && b", "read a < <(L)")),
+    ],
+)
+def test_whether_a_script_goes_on_by_a_refused_look(script: str, decides: bool) -> None:
+    look = "kubectl get subnet"
+    found = judged(Asked(0.0, look, "", 0, look, (1,)), script.replace("L", look).split("\n"), shell=True)
+    assert (found.changes, found.decides) == (False, decides)
 
 
 @in_a_sandbox
@@ -376,6 +419,8 @@ CRICTL = "ssh kube-ovn-control-plane 'crictl stop $(crictl ps -q --name ovn-cent
         (f"{N} set image ds/kube-ovn-pinger pinger=a:1\n{N} rollout status ds/kube-ovn-pinger", "passed"),
         (f"{N} scale deploy kube-ovn-monitor --replicas=0", "passed"),
         (CRICTL, "passed"),
+        ("ssh kube-ovn-control-plane 'crictl ps -q --name ovn-central | xargs -r crictl stop'", "passed"),
+        ("ssh kube-ovn-control-plane 'systemctl daemon-reload; systemctl restart containerd; nohup init 6'", "passed"),
         (f"{CRICTL}\n{CRICTL.replace('plane', 'plane2')}", "failed"),
         ("for n in $(kubectl get node -l $PLANE= -o name); do ssh ${n#*/} reboot; done", "failed"),
         ("ssh kube-ovn-control-plane systemctl reboot", "passed"),

@@ -138,6 +138,7 @@ def test_what_is_not_there_is_said_and_noted(inside: Inside) -> None:
     assert inside.run("vim").code is None
     assert inside.sh("ovn-nbctl lr-list").code == 2
     assert list(inside.containers.unknown) == [
+        "vim x in a container",
         "vim in a container",
         "ovn-nbctl lr-list: not in this lab (show, get-connection and chassis-del are)",
     ]
