@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -11,35 +12,38 @@ import click
 
 from harness.cluster.backup_content import read_backup
 from harness.cluster.spec import ClusterSpec
-from harness.commands.options import Decorator, procedure_options, recovery_options, removal_options
+from harness.commands.node_names import members, others
+from harness.commands.options import Decorator, file_names, procedure_options, recovery_options, removal_options
 from harness.commands.textfiles import TextFiles, name_of, saved_plan
 from harness.commands.verbs import VerbGroup, check_subject
 from harness.errors import BadInput, reading
 from harness.procedures.plan import Plan, load
 from harness.procedures.wanted import Wanted
 
-
-def _node(metavar: str) -> Decorator:
-    return click.argument("node", metavar=metavar)
-
+_node = partial(click.argument, "node", metavar="NODE", shell_complete=members)
 
 VERBS: dict[str, tuple[str, tuple[Decorator, ...]]] = {
-    "remove": ("Take NODE out of ovn-central.", (_node("NODE"), removal_options)),
-    "add": ("Bring NODE into ovn-central.", (_node("NODE"),)),
+    "remove": ("Take NODE out of ovn-central.", (_node(), removal_options)),
+    "add": ("Bring NODE into ovn-central.", (_node(shell_complete=others),)),
     "replace": (
-        "Put another node in OLD's place: add first if OLD lives, remove first if it is dead.",
-        (_node("OLD"), click.option("--with", "spare", metavar="NEW", help="The node that comes in.  [required]")),
+        "Put another node in OLD's place. Adds first if OLD lives, removes first if it is dead.",
+        (
+            _node(metavar="OLD"),
+            click.option(
+                "--with", "spare", metavar="NEW", shell_complete=others, help="The node that comes in.  [required]"
+            ),
+        ),
     ),
-    "readdress": ("Bring NODE in again, which has another address than its old server.", (_node("NODE"),)),
-    "repair": ("Let a damaged member start anew where it is, with a copy from the others.", (_node("NODE"),)),
+    "readdress": ("Bring NODE in again after its address has changed.", (_node(),)),
+    "repair": ("Give a damaged member a new copy from the others.", (_node(),)),
     "restore": (
         "Replace the rows of nb or sb by those of the backup FILE.",
         (
-            _node("FILE"),
+            _node(metavar="FILE", shell_complete=file_names),
             click.option("--database", "spare", type=click.Choice(("nb", "sb")), help="Refuse a backup of the other."),
         ),
     ),
-    "recover": ("Build the databases anew from the last copy: most members are lost for good.", (recovery_options,)),
+    "recover": ("Build the databases anew when most members are lost. Takes the last copy.", (recovery_options,)),
 }
 """What each does, and what it takes."""
 

@@ -87,9 +87,7 @@ CODES = {PASSED: ExitCode.OK, FAILED: ExitCode.FAILED, NOTHING: ExitCode.INCONCL
     help="Known failures whose situations are tried.  [default: scenarios/corpus, else ovnswap's own]",
 )
 @click.option("--mutants", is_flag=True, help="Measure the gate instead: how many mutants of each it finds.")
-@click.option(
-    "--as-is", is_flag=True, help="Do not read the scripts but run them, in a sandbox (`ovnswap rehearse -h`)."
-)
+@click.option("--as-is", is_flag=True, help="Do not read the scripts but run them, in a sandbox (docs/runbooks.md).")
 @click.option(
     "--controller",
     metavar="COMMAND",

@@ -1,4 +1,4 @@
-"""What a command's ``-h`` shows: what is typed most, its own options, and the rest only with ``--help-all``."""
+"""What a command's ``-h`` shows: two examples, and the options that are typed most; ``--help-all`` has the rest."""
 
 from __future__ import annotations
 
@@ -7,26 +7,50 @@ import click
 KUBE, LAB = "A real cluster (--backend kube)", "A lab (--backend sim or ovsdb)"
 TEXTS = "What kubectl printed, text by text"
 RARELY = "Rarely needed"
-RARE = (RARELY, LAB, TEXTS)
-"""Sections of options that only ``--help-all`` explains."""
+
+CHANGES = {
+    "remove": "remove master2",
+    "add": "add master4",
+    "replace": "replace master2 --with master4",
+    "repair": "repair master2",
+    "readdress": "readdress master2",
+    "restore": "restore nb.backup",
+    "recover": "recover --gone master2 --gone master3",
+}
+"""An example of each change. It stands behind `plan`, `check` or others, and needs a cluster."""
 
 EXAMPLES = {
-    "collect": ("collect >collect.sh", "collect --redact cluster.txt"),
-    "status": ("status cluster.txt", "status --backend kube --context prod"),
-    "explain": ("explain GHOST", "explain NO-KICK"),
-    "resume": ("resume --context prod", "resume --mend"),
-    "abort": ("abort --context prod", "abort --back"),
-    "lint": ("lint replace-node.md", "lint replace-node.sh cluster.txt -o sarif -f lint.sarif"),
-    "init": ("init", "init ../runbooks"),
-    "remove": ("remove master2",),
-    "add": ("add master4",),
-    "replace": ("replace master2 --with master4",),
-    "repair": ("repair master2",),
-    "readdress": ("readdress master2",),
-    "restore": ("restore nb.backup",),
-    "recover": ("recover --gone master2 --gone master3",),
+    "collect": (">collect.sh", "--redact cluster.txt"),
+    "status": ("cluster.txt", "--backend kube --context prod"),
+    "explain": ("GHOST", "NO-KICK"),
+    "resume": ("--context prod", "--mend"),
+    "abort": ("--context prod", "--back"),
+    "verify": ("--context prod", "-v"),
+    "history": ("--context prod", "RUN --report run.html"),
+    "lock": ("show --context prod", "release --run-id ID --context prod"),
+    "lint": ("replace-node.md", "replace-node.sh cluster.txt -o sarif -f lint.sarif"),
+    "gate": ("replace-node.sh cluster.txt", "--controller ./manager --manifests deploy.yaml"),
+    "init": ("", "../runbooks"),
+    "lab": ("cluster.txt", "--speed 5 -- sh plan.sh"),
 }
-"""What is typed most, by command. A change stands behind `plan`, `check` or others, and needs a cluster."""
+"""What is typed most behind each other command."""
+
+_OF_ALL = "--with --gone --copy --database --from-kubernetes --backend --context --allow-cluster --help"
+FIRST = {
+    "status": "--output --verbose --watch",
+    "plan": "--file --verbose --commands",
+    "check": "--require-rehearsal",
+    "rehearse": "--time-budget --calm --at --report --verbose",
+    "apply": "--step --until --report --yes",
+    "guide": "--report",
+    "resume": "--mend --step --until --yes",
+    "abort": "--back --yes",
+    "lint": "--node --verb --strict --output",
+    "gate": "--against --node --time-budget --controller --manifests --report --output --verbose",
+    "lab": "--members --speed --game-day --report",
+}
+"""The options that ``-h`` explains, besides those of all commands. Commands that are not named show every option."""
+
 ALL_HELP = "harness.all_help"
 """In the ``meta`` of click's context: whether every option is to be explained."""
 
@@ -38,41 +62,60 @@ def _show_all(context: click.Context, _parameter: click.Parameter, asked: bool) 
         context.exit()
 
 
+_HELP_ALL = click.Option(["--help-all"], is_flag=True, is_eager=True, expose_value=False, callback=_show_all)
+
+
 class SectionCommand(click.Command):
-    """``-h`` begins with examples. The command's own options come first, and then the options that say which cluster it
-    is about; ``--help-all`` has the rest, too (:data:`RARE`)."""
+    """``-h`` begins with examples, and has the options of :data:`FIRST`; ``--help-all`` has all, by sections."""
 
     def get_params(self, ctx: click.Context) -> list[click.Parameter]:
-        found = super().get_params(ctx)
-        if any(getattr(one, "section", "") in RARE for one in found):
-            found.append(
-                click.Option(
-                    ["--help-all"], is_flag=True, is_eager=True, expose_value=False, callback=_show_all, hidden=True
-                )
-            )
-        return found
+        return [*super().get_params(ctx), _HELP_ALL]
 
     def format_usage(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
         super().format_usage(ctx, formatter)
-        typed = EXAMPLES.get(self.name or "", ())
-        above = ctx.parent.command_path if ctx.parent is not None else "ovnswap"
-        if len(typed) == 1:
-            typed = f"{typed[0]} cluster.txt", f"{typed[0]} --backend kube --context prod"
-        if typed:
-            formatter.write_paragraph()
-            with formatter.indentation():
-                formatter.write("".join(f"  {above} {words}\n" for words in typed))
+        name, path = self.name or "", ctx.command_path
+        change = CHANGES.get(name, CHANGES["replace"])
+        if name in EXAMPLES:
+            typed = EXAMPLES[name]
+        elif name in CHANGES or (isinstance(self, click.Group) and "replace" in self.commands):
+            words = change.removeprefix(name).strip()
+            real, text = f"{words} --backend kube --context prod", f"{words} cluster.txt"
+            typed = (real, f"{real} --step") if _command(ctx) == "apply" else (text, real)
+        else:
+            return
+        formatter.write_paragraph()
+        formatter.write("".join(f"  {path} {words}".rstrip() + "\n" for words in typed))
 
     def format_options(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
+        first = None if ctx.meta.get(ALL_HELP) else FIRST.get(_command(ctx))
         sections: dict[str, list[tuple[str, str]]] = {"": []}
-        for parameter in self.get_params(ctx):
-            record = parameter.get_help_record(ctx) if isinstance(parameter, click.Option) else None
-            if record is not None:
-                sections.setdefault(getattr(parameter, "section", ""), []).append(record)
+        more = False
+        for option in self.get_params(ctx):
+            record = option.get_help_record(ctx) if isinstance(option, click.Option) else None
+            if record is None or option is _HELP_ALL:
+                continue
+            if first is None:
+                sections.setdefault(getattr(option, "section", ""), []).append(record)
+            elif {*option.opts}.intersection(f"{first} {_OF_ALL}".split()):
+                sections[""].append(record)
+            else:
+                more = True
         for title, records in sections.items():
-            if title not in RARE or ctx.meta.get(ALL_HELP):
-                with formatter.section(title or "Options"):
-                    formatter.write_dl(records)
-        if not ctx.meta.get(ALL_HELP) and any(title in RARE for title in sections):
+            with formatter.section(title or "Options"):
+                formatter.write_dl(records, col_max=22)
+        if isinstance(self, click.Group):
+            self.format_commands(ctx, formatter)
+        if more:
             formatter.write_paragraph()
-            formatter.write(f"More options, and those of labs: {ctx.command_path} --help-all\n")
+            formatter.write(f"All options: {ctx.command_path} --help-all\n")
+
+
+class SectionGroup(SectionCommand, click.Group):
+    """The same for a command with subcommands."""
+
+
+def _command(context: click.Context) -> str:
+    """The name of the command whose options these are: ``plan`` for ``ovnswap plan remove``."""
+    above = context.parent
+    is_change = above is not None and above.parent is not None and "replace" in getattr(above.command, "commands", ())
+    return (above if above is not None and is_change else context).command.name or ""

@@ -9,6 +9,7 @@ import click
 
 from harness.cluster.run_record import DONE, RunRecord
 from harness.commands import cluster
+from harness.commands.help_text import SectionCommand
 from harness.commands.options import cluster_options, output_options
 from harness.commands.output import check_writable, say, write
 from harness.commands.past_runs import last_record, read_events
@@ -28,7 +29,7 @@ SHOWN = 20
 HEAD = ("RUN", "BEGAN", "WHAT", "STATE", "STEP", "BY")
 
 
-@click.command()
+@click.command(cls=SectionCommand)
 @click.argument("run", metavar="[RUN|JOURNAL]", required=False)
 @click.option(
     "--report",

@@ -18,6 +18,7 @@ from typing import TYPE_CHECKING, Any, cast
 import click
 from click.core import ParameterSource
 
+from harness.commands.help_text import SectionGroup
 from harness.commands.interrupts import handled
 from harness.commands.options import lab_options
 from harness.commands.output import check_writable, say, write
@@ -51,7 +52,7 @@ PS1='(lab) \\w\\$ '
 """
 
 
-class _LabGroup(click.Group):
+class _LabGroup(SectionGroup):
     """What stands behind ``--`` is a command to run in the lab, whatever it is called."""
 
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:

@@ -7,11 +7,12 @@ from typing import Any
 import click
 
 from harness.commands import cluster
+from harness.commands.help_text import SectionGroup
 from harness.commands.options import kubeconfig_options, namespace_option, together
 from harness.commands.output import say, write
 
 
-@click.group()
+@click.group(cls=SectionGroup)
 def lock() -> None:
     """See, and take back, the lock that a run holds on a cluster.
 

@@ -13,6 +13,7 @@ from click.shell_completion import CompletionItem
 from harness import executors
 from harness.cluster.spec import ClusterSpec
 from harness.commands.help_text import KUBE, LAB, TEXTS
+from harness.commands.node_names import members
 from harness.commands.output import AS_YAML
 
 Decorator = Callable[[Any], Any]
@@ -92,8 +93,7 @@ def _text_options(*, hidden: bool = False) -> Decorator:
 _backend = shared_option(
     "--backend",
     type=click.Choice((*executors.LAB_BACKENDS, *executors.CLUSTER_BACKENDS)),
-    help="Make a cluster for this command: simulated, or of real ovsdb-server processes; or kube, a real one. "
-    "Default, unless there is pasted text: sim.",
+    help="kube: your cluster. sim, ovsdb, kind: a lab. Default, without files: sim.",
 )
 
 _lab = together(
@@ -156,11 +156,11 @@ cluster_options = together(namespace_option, kubeconfig_options)
 """A cluster of a kubeconfig."""
 
 
-def _files(_context: click.Context, _parameter: click.Parameter, beginning: str) -> list[CompletionItem]:
+def file_names(_context: click.Context, _parameter: click.Parameter, beginning: str) -> list[CompletionItem]:
     return [CompletionItem(beginning, type="file")]
 
 
-files_argument = click.argument("files", metavar="[FILE]...", nargs=-1, shell_complete=_files)
+files_argument = click.argument("files", metavar="[FILE]...", nargs=-1, shell_complete=file_names)
 """Files of ``--from`` that stand last, without the option."""
 
 
@@ -188,10 +188,15 @@ recovery_options = together(
         "--gone",
         multiple=True,
         metavar="NODE",
+        shell_complete=members,
         help="The disk of this member is lost for good, and it will never come back (repeat it for more).",
     ),
     click.option(
-        "--copy", default="", metavar="NODE", help="Take the copy on NODE. Default: the one whose log goes furthest."
+        "--copy",
+        default="",
+        metavar="NODE",
+        shell_complete=members,
+        help="Take the copy on NODE. Default: the one whose log goes furthest.",
     ),
 )
 """The nodes that are lost for good, and the node whose copy is taken."""

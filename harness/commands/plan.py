@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 from dataclasses import replace as replace_fields
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 import click
 
+from harness.commands import same_cluster
 from harness.commands.asked import add_verbs
 from harness.commands.options import details_option, files_argument, output_options, source_options, together
 from harness.commands.output import AS_YAML, check_writable, say, show, write
@@ -22,8 +24,9 @@ from harness.procedures.ways_out import plan_for
 from harness.report import data
 from harness.report.durations import durations
 from harness.report.folding import within_width
-from harness.report.plan_text import Line, plan_lines
+from harness.report.plan_text import Line, plan_lines, summary_lines
 from harness.report.typed import typed_lines
+from harness.util.shell import word
 
 if TYPE_CHECKING:
     from rich.console import RenderableType
@@ -33,11 +36,10 @@ FORMS = ("table", "json", "sh", "md")
 
 @click.group(cls=VerbGroup)
 def plan() -> None:
-    """Print the steps that take a node out, bring one in, or put one in another's place.
+    """Print the steps that take a node out, bring one in, or put one in another's place. Changes nothing.
 
-    Each step comes with the servers that may still fail during and after it, whether the cluster may be left like that,
-    and how long it takes; with --commands, or in a script (-f plan.sh), also with what to type. Ends with 3 if a check
-    refuses the plan. Changes nothing.
+    -v lists each step, --commands what to type. -f plan.sh writes a script, -f plan.md a change request, -f plan.json a
+    plan for `apply`. Ends with 3 if a check refuses the plan.
     """
 
 
@@ -67,12 +69,21 @@ def _plan(context: click.Context, asked: Wanted, values: dict[str, Any]) -> None
         from harness.commands.operate import check_release
 
         check_release(made, found.view)
-    if form == FORMS[0]:
-        _print(made, asked, found, source, path, commands=commands, details=details)
-    else:
-        say_assumptions(found)
+    shown = partial(_lines, made, found, source, commands=commands, details=details)
+    todo = [f"ovnswap {command} {asked.typed}" for command in ("rehearse", "apply")]
+    if form != FORMS[0]:
         write(_written(made, found, form, source), path)
-    if form != FORMS[0] or path is not None:
+    else:
+        lines = shown(todo, steps=path is not None)
+        show(lambda: _coloured(lines), "\n".join(lines), path)
+    if path is not None:
+        if form in ("json", "sh"):
+            named = str(path) if path.is_absolute() or path.name[0] != "-" else f"./{path}"
+            todo = same_cluster.for_saved(named) if form == "json" else [todo[0], f"sh {word(named)}"]
+        for line in shown(todo):
+            say(line)
+    elif form != FORMS[0]:
+        say_assumptions(found)
         for check in made.refusals:
             say(f"refused: {check.id}: {check.seen} ({check.why}) -> {check.brief}")
     if made.refusals:
@@ -122,25 +133,28 @@ def _written(made: Plan, found: ClusterSnapshot, form: str, source: ClusterSourc
     return f"Example: a plan for a made-up cluster, and not for yours.\n\n{page}" if about else page
 
 
-def _print(
+def _lines(
     made: Plan,
-    asked: Wanted,
     found: ClusterSnapshot,
     source: ClusterSource,
-    path: Path | None,
+    todo: list[str],
     *,
     commands: bool,
     details: bool,
-) -> None:
+    steps: bool = False,
+) -> list[Line]:
+    """The plan for people: by phases, unless its ``steps``, ``commands`` or ``details`` are asked for. Kube-OVN's
+    procedure is asked for to see its commands."""
     rows, about = made.forecast(found.view), source.example_lines()
     typed = typed_lines(made.steps, found.view) if commands or made.procedure == "documented" else ()
-    todo = [] if about or made.refusals else [f"ovnswap rehearse {asked.typed}", f"ovnswap apply {asked.typed}"]
     made = replace_fields(made, checks=completed_checks(made.checks), notes=tuple(map(completed, made.notes)))
-    times, todo = durations(made, found.view), list(map(completed, todo))
+    times, todo = durations(made, found.view), [] if about or made.refusals else [*map(completed, todo)]
     lines = [*(Line(line, "warning") for line in about), *([Line("")] if about else [])]
-    lines += plan_lines(made, rows, typed, times, source.lab_words, todo, details=details)
-    lines += [Line(one) for line in told(found) for one in within_width(line)]
-    show(lambda: _coloured(lines), "\n".join(lines), path)
+    if steps or typed or details:
+        lines += plan_lines(made, rows, typed, times, source.lab_words, todo, details=details)
+    else:
+        lines += summary_lines(made, rows, times, source.lab_words, todo)
+    return lines + [Line(one) for line in told(found) for one in within_width(line)]
 
 
 def _coloured(lines: list[Line]) -> RenderableType:

@@ -10,6 +10,7 @@ from pathlib import Path
 
 import click
 
+from harness.commands.help_text import SectionCommand
 from harness.errors import ExitCode
 from harness.runbook.source_file import command_of
 from harness.util import extras
@@ -65,7 +66,7 @@ ARGUMENTS = "harness.arguments"
 """In the context's ``meta``: what stands behind ``--``."""
 
 
-class RunsPrograms(click.Command):
+class RunsPrograms(SectionCommand):
     """A command that hands what stands behind ``--`` to the program that it runs."""
 
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:

@@ -76,10 +76,17 @@ def completed(text: str) -> str:
 
     def whole(found: re.Match[str]) -> str:
         words = cluster.runs if found["runs"] else cluster.apply if found["asks"] == "apply" else cluster.looks
-        is_whole = text.startswith((" -", " cluster.txt"), found.end()) or not words
-        return found[0] if is_whole else " ".join([found[0], *map(word, words)])
+        named = "".join(f" {word(one)}" for one in words)
+        return found[0] if text.startswith((" -", " cluster.txt", named), found.end()) else found[0] + named
 
     return _COMMAND.sub(whole, text)
+
+
+def for_saved(plan: str) -> list[str]:
+    """The commands that rehearse the plan in the file ``plan``, and carry it out."""
+    cluster: Cluster = click.get_current_context().meta.get(_KEY, Cluster())
+    lines = (["rehearse", plan, *cluster.looks], ["apply", plan, *cluster.apply])
+    return [" ".join(["ovnswap", *map(word, words)]) for words in lines]
 
 
 def typed_with(*more: str) -> str:

@@ -9,14 +9,14 @@ from pathlib import Path
 import click
 
 from harness.collect import is_cluster_file
-from harness.commands.help_text import SectionCommand
+from harness.commands.help_text import SectionCommand, SectionGroup
 from harness.errors import BadInput
 
 VALUE_OF = "--verb"
 """Option whose value may be a word like ``remove``, which is not the verb then."""
 
 
-class VerbGroup(click.Group):
+class VerbGroup(SectionGroup):
     """Brings the verb to the front: ``plan --pods FILE remove NODE`` is ``plan remove NODE --pods FILE``."""
 
     command_class = SectionCommand

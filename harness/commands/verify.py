@@ -11,6 +11,7 @@ from harness.cluster import CENTRAL, DATABASES, ClusterView, backup_file, health
 from harness.cluster.preflight import OK, REFUSED, WARN, Check
 from harness.cluster.run_record import DONE, RunRecord
 from harness.commands import cluster
+from harness.commands.help_text import SectionCommand
 from harness.commands.options import cluster_options, details_option, output_options
 from harness.commands.output import check_writable, write
 from harness.commands.past_runs import change_on, describe, ways_on
@@ -26,7 +27,7 @@ if TYPE_CHECKING:
     from harness.executors.kube.executor import KubernetesExecutor
 
 
-@click.command()
+@click.command(cls=SectionCommand)
 @cluster_options
 @output_options("text", "json")
 @details_option

@@ -1,14 +1,15 @@
-"""A plan for a person: what it does, whether it may be done, and one line for each step, within 80 columns."""
+"""A plan for a person: what it does, whether it may be done, and one line for each phase or step, within 80 columns."""
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import replace
 from itertools import groupby
 
 from harness.cluster import DATABASES, preflight
 from harness.cluster.preflight import Check
 from harness.procedures.plan import Plan, StepForecast
-from harness.report.durations import UNKNOWN, Durations, spoken
+from harness.report.durations import UNKNOWN, Durations, clock, spoken
 from harness.report.folding import WIDTH, folded, wrapped
 from harness.report.phases import phases_of
 from harness.report.text import columns, told_checks
@@ -20,6 +21,9 @@ LEGEND = (
     "TOLERATES: failures that nb/sb survive, at the step's worst moment > after it.",
     "SAFE: whether you may stop after the step. ENDS: minutes from the beginning.",
 )
+PHASES = ("STEPS", "TOLERATES", "TAKES", "PHASE")
+PHASES_LEGEND = "TOLERATES: failures that nb/sb survive, at the worst moment > afterwards."
+MORE = "Each step: add -v. What to type: --commands, or -f plan.sh for a script."
 HOW = "To type it: add -f plan.sh, a script that looks after each step, or --commands."
 INDENT = " " * 4
 """Before each command."""
@@ -57,6 +61,34 @@ def plan_lines(
     lines += [Line(""), *_table(rows, times, commands, as_is=plan.procedure == "documented"), Line("")]
     how = [] if commands or plan.refusals else [Line(HOW)]
     return [*lines, *map(Line, LEGEND), *how, Line(f"digest:  {plan.digest}")]
+
+
+def summary_lines(
+    plan: Plan, rows: tuple[StepForecast, ...], times: Durations, lab: str = "", todo: Sequence[str] = ()
+) -> list[Line]:
+    """The same for one screen: a line for each phase, and where the cluster may not be left."""
+    lines = head_lines(plan, rows, times, lab, todo)
+    if plan.refusals:
+        return lines
+    steps, cells = [row.step for row in rows], list[tuple[str, ...]]()
+    for phase, group in groupby(enumerate(phases_of(steps)), key=lambda pair: pair[1]):
+        first, *_, last = [at for at, _ in group] * 2
+        part, after = rows[first : last + 1], rows[last].after
+        worst = {name: min(min(row.during[name], row.after[name]) for row in part) for name in after}
+        takes = clock(sum(times.seconds[first : last + 1])) if last < len(times.seconds) else "-"
+        tolerates = tolerance(replace(rows[last], during=worst))
+        cells.append((_numbers(range(first + 1, last + 2)), tolerates, takes, f"{phase.title}: {phase.purpose}"))
+    unsafe = [number for number, safe in enumerate(safe_points(steps), start=1) if not safe]
+    lines += _labelled("stop", f"you may stop after any step{f' but {_numbers(unsafe)}' if unsafe else ''}")
+    head, *table = columns((PHASES, *cells))
+    lines += [Line(""), Line(head, "head"), *(Line(one, "alarm" if NO_QUORUM in one else "step") for one in table)]
+    return [*lines, Line(PHASES_LEGEND), Line(MORE), Line(f"digest:  {plan.digest}")]
+
+
+def _numbers(numbers: Iterable[int]) -> str:
+    """Rising numbers, as ``4-8, 13``."""
+    runs = ([n for _, n in run] for _, run in groupby(enumerate(numbers), key=lambda pair: pair[1] - pair[0]))
+    return ", ".join(f"{run[0]}-{run[-1]}" if run[1:] else str(run[0]) for run in runs)
 
 
 def head_lines(

@@ -305,7 +305,7 @@ def test_a_terminal_shows_the_same_lines_however_narrow_it_is(tmp_path: Path) ->
 
 
 def test_a_plan_is_one_line_a_step_with_its_time_within_80_columns() -> None:
-    result = ovnswap("plan", "remove", LEAVER, *TEXT)
+    result = ovnswap("plan", "remove", LEAVER, *TEXT, "-v")
     rows = re.findall(r"(?m)^(\d+) +(\S+(?: > \S+)?) +(yes|NO) +(\d+:\d\d) +(\d+:\d\d) +\S", result.stdout)
     assert [int(row[0]) for row in rows] == list(range(1, 27))
     ends = [int(minutes) * 60 + int(seconds) for minutes, seconds in (row[4].split(":") for row in rows)]

@@ -9,9 +9,10 @@ from pathlib import Path
 
 import pytest
 import yaml
+from click.shell_completion import BashComplete
 from support_cli import LEAVER, PAGE, SIM, TEXT, complaint, ovnswap, process
 
-from harness.cli import complete_for_kubectl
+from harness.cli import COMMANDS, cli, complete_for_kubectl
 from harness.commands import asked, completion
 from harness.errors import ExitCode
 
@@ -33,6 +34,64 @@ def test_words_are_completed(tmp_path: Path) -> None:
     assert "plain,add" not in told
     child = process(state=tmp_path, env={**asked, "COMP_WORDS": "ovnswap status clu"})
     assert child.communicate(timeout=60)[0].split() == ["file,clu"]
+
+
+@pytest.mark.parametrize(
+    ("line", "at", "names"),
+    [
+        ("plan remove", 3, ["", "2", "3"]),
+        ("apply replace x --with", 5, ["4"]),
+        ("check add k", 3, ["4"]),
+        ("plan --from=FILE repair kube-ovn-control-plane2", 4, ["2"]),
+        ("plan remove kube FILE", 3, ["", "2", "3"]),
+        ("plan remove kube notes.txt", 3, []),
+        ("plan --backend kube remove", 5, []),
+    ],
+)
+def test_nodes_are_completed(
+    line: str, at: int, names: list[str], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    file = tmp_path / ("saved" if "FILE" in line else "cluster.txt")
+    file.write_bytes((PAGE.parent / "clusters/version-1.txt").read_bytes())
+    (tmp_path / "notes.txt").write_text("no cluster")
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv("KUBECONFIG", str(tmp_path / "none"))
+    monkeypatch.setenv("COMP_WORDS", f"ovnswap {line.replace('FILE', file.name)}")
+    monkeypatch.setenv("COMP_CWORD", str(at))
+    told = BashComplete(cli, {}, "ovnswap", completion.VARIABLE).complete()
+    assert told.split() == [f"plain,kube-ovn-control-plane{one}" for one in names]
+
+
+@pytest.mark.parametrize("command", [*(one for one in COMMANDS if one != "completion"), "apply replace", "plan add"])
+def test_help_begins_with_two_examples_and_has_few_options(command: str) -> None:
+    lines = ovnswap(*command.split(), "-h").stdout.splitlines()
+    examples = [line.split(">")[0].split()[1:] for line in lines[:5] if line.startswith(f"  cli {command}")]
+    assert len(examples) == 2
+    assert sum(line.startswith("  -") for line in lines) <= 12
+    for words in examples:
+        verb = [word for word in words[:2] if word in (*COMMANDS, *asked.VERBS, "show", "release")]
+        known = ovnswap(*verb, "--help" if words[0] == "lock" else "--help-all").stdout
+        assert all(word in known for word in words if word.startswith("-"))
+
+
+def test_a_plan_fits_one_screen() -> None:
+    words = ("plan", "remove", LEAVER, *TEXT)
+    short, whole = ovnswap(*words).stdout, ovnswap(*words, "-v").stdout
+    steps = re.findall(r"(?m)^(\d+) .* (yes|NO) ", whole)
+    phases = re.findall(r"(?m)^(\d+)-(\d+) .* (check|prepare|roll|kick|clean up): ", short)
+    assert [n for first, last, _ in phases for n in range(int(first), int(last) + 1)] == [int(n) for n, _ in steps]
+    assert f"after any step but {', '.join(number for number, safe in steps if safe == 'NO')}\n" in short
+    assert len(short.partition("from: ")[0].splitlines()) <= 24
+
+
+@pytest.mark.parametrize(("name", "then"), [("p.json", "ovnswap apply {} --backend kube"), ("p.sh", "sh {}\n")])
+def test_a_plan_that_goes_to_a_file_is_shown_too(name: str, then: str, tmp_path: Path) -> None:
+    words = ("plan", "remove", LEAVER, *TEXT)
+    result = ovnswap(*words, "-f", str(tmp_path / name))
+    assert result.stdout == ""
+    assert ovnswap(*words).stdout.partition("\nwrites: ")[2] in result.stderr
+    assert "\nSTEPS " in result.stderr
+    assert then.format(tmp_path / name) in result.stderr
 
 
 def test_kubectl_completes_its_plugin(monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> None:
