@@ -26,6 +26,9 @@ from harness.util.signals import held
 BUG = 70
 """Exit code for what should not happen: a defect of ovnswap (EX_SOFTWARE of sysexits.h)."""
 
+_CHOICE = "\n\t"
+"""What click puts before each choice of a missing argument."""
+
 GROUPS = {
     "Look at a cluster": {
         "collect": "Print a script that reads a cluster, for ovnswap to read.",
@@ -64,6 +67,16 @@ COMMANDS = tuple(name for group in GROUPS.values() for name in group)
 VERBS = ("remove", "add", "replace", "repair", "readdress", "restore", "recover")
 """What ``plan`` and ``apply`` do, and people type without them."""
 
+MEANT = {
+    "plan remove NODE": ("remove-node", "delete", "drain", "kick", "rm"),
+    "plan add NODE": ("add-node", "join"),
+    "plan replace OLD --with NEW": ("replace-node", "swap", "migrate", "move"),
+    "abort --back": ("undo", "rollback", "revert"),
+    "resume": ("continue",),
+    "status": ("get", "describe", "health", "list", "show"),
+}
+"""The commands that do what other tools have these words for."""
+
 
 class Application(click.Group):
     """Ends with the exit codes of :class:`harness.errors.ExitCode`, and says why in one line."""
@@ -90,9 +103,11 @@ class Application(click.Group):
         if args[0] in VERBS:
             typed = shlex.join(args)
             seen = f"{args[0]} alone says neither to plan it nor to do it"
-            ctx.fail(f"{seen}: `ovnswap plan {typed}` prints the steps, `ovnswap apply {typed}` carries them out")
+            then = f"`ovnswap apply {typed}` carries them out: in a lab, or with --backend kube on your cluster"
+            ctx.fail(f"{seen}: `ovnswap plan {typed}` prints the steps, {then}")
         if args[0] not in COMMANDS:
-            meant = "".join(f" Did you mean {name!r}?" for name in get_close_matches(args[0], COMMANDS, 1))
+            names = [f"ovnswap {typed}" for typed, words in MEANT.items() if args[0] in words]
+            meant = "".join(f" Did you mean {name!r}?" for name in names or get_close_matches(args[0], COMMANDS, 1))
             file = f" `ovnswap status {shlex.quote(args[0])}` reads that file." if Path(args[0]).exists() else ""
             ctx.fail(f"No such command {args[0]!r}.{file or meant}")
         return super().resolve_command(ctx, args)
@@ -157,7 +172,7 @@ def _ended(error: BaseException) -> int:
                 click.echo(error.format_message(), err=True)
             return ExitCode.USAGE
         case click.ClickException():
-            say(f"ovnswap: {error.format_message()}{_help(error)}")
+            say(f"ovnswap: {error.format_message().replace(_CHOICE, ' ')}{_help(error)}")
             return ExitCode.USAGE
         case KeyboardInterrupt() | click.Abort() | EOFError():
             say("ovnswap: interrupted; what this command made is removed")
@@ -217,7 +232,11 @@ def _debug(_context: click.Context, _parameter: click.Parameter, value: bool) ->
 @click.version_option(__version__, prog_name="ovnswap", message="%(prog)s %(version)s")
 @click.option("--debug", is_flag=True, callback=_debug, expose_value=False, help="Show where a bug comes from.")
 def cli() -> None:
-    """Replace an ovn-central node: see the cluster, plan the change, try it in a lab.
+    """Replace, add or remove a Kube-OVN ovn-central node without losing the OVN databases.
+
+    \b
+    ovnswap status cluster.txt
+    ovnswap plan replace master2 --with master4 cluster.txt
 
     Data goes to stdout, progress to stderr. Every option has an environment variable, such as OVNSWAP_BACKEND.
 

@@ -57,6 +57,9 @@ def add_verbs(
         def command(context: click.Context, /, *, verb: str = name, **values: Any) -> None:
             if verb == "replace" and not values["spare"]:
                 raise _no_spare(values["files"])
+            if verb == "replace" and Path(values["spare"]).suffix and Path(values["spare"]).is_file():
+                file = values["spare"]
+                raise BadInput(f"{file} is a file, and no new node is named", todo=f"--with NEW {file}")
             if verb == "recover":
                 asked = recovery(values)
             else:
@@ -70,7 +73,7 @@ def add_verbs(
 
 def _no_spare(files: tuple[str, ...]) -> BadInput:
     """A word behind OLD that names no file is most likely the new node."""
-    meant = next((one for one in files if not Path(one).exists()), "NEW")
+    meant = next((one for one in files if not Path(one).exists() and one not in ("with", "by", "to")), "NEW")
     return BadInput("Missing option '--with'", todo=f"--with {meant}; ovnswap status shows which nodes are no members")
 
 

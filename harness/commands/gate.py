@@ -28,6 +28,8 @@ from harness.commands.source import versions_of
 from harness.commands.terminal import latest
 from harness.commands.textfiles import name_of
 from harness.errors import BadInput, ExitCode, reading
+from harness.evidence import Text
+from harness.evidence.gathered import gather
 from harness.evidence.installation import LABEL
 from harness.gate import comparison as compare
 from harness.gate import corpus_stage
@@ -324,11 +326,27 @@ def _settings(values: dict[str, Any]) -> Settings:
 
 def _told_apart(names: Sequence[str], *, needed: bool = True) -> tuple[tuple[str, ...], tuple[str, ...]]:
     """(runbooks and procedures, files of a cluster): like other commands, the gate takes both as arguments."""
-    files = tuple(name for name in names if Path(name).is_file() and is_cluster_file(read_file(name)))
+    files = tuple(name for name in names if _tells_of_cluster(name, first=needed and name == names[0]))
     subjects = tuple(name for name in names if name not in files)
     if not subjects and needed:
         raise BadInput(f"{files[0]} tells of a cluster, not what to do there", todo=f"ovnswap gate RUNBOOK {files[0]}")
     return subjects, files
+
+
+def _tells_of_cluster(name: str, *, first: bool) -> bool:
+    """Whether it is a cluster's file; or, behind the first argument, a directory of texts, or what kubectl printed."""
+    if not Path(name).is_file():
+        return not first and Path(name).is_dir() and not by_name(name)
+    content = read_file(name)
+    if is_cluster_file(content):
+        return True
+    if first or programs.is_program(name) or Path(name).suffix in (".md", ".sh"):
+        return False
+    try:
+        gather([Text(name, content.decode(errors="replace"))])
+        return not runbook.written_for(content, name)
+    except BadInput:
+        return False
 
 
 def _home(values: dict[str, Any]) -> ClusterSpec | None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import Any
 
@@ -17,8 +18,9 @@ from harness.commands.run_options import state_directory
 from harness.errors import BadInput, reading
 from harness.procedures.plan import API_VERSION
 from harness.report import data
+from harness.report.folding import wrapped
 from harness.report.page import render
-from harness.report.past_run import past_lines, past_page
+from harness.report.past_run import in_a_lab, past_lines, past_page
 from harness.report.text import columns
 from harness.runner.journal import read
 from harness.util.shell import clean
@@ -26,7 +28,7 @@ from harness.util.shell import clean
 SHOWN = 20
 """Runs that are listed, the latest last."""
 
-HEAD = ("RUN", "BEGAN", "WHAT", "STATE", "STEP", "BY")
+HEAD = ("RUN", "STATE", "STEP", "WHAT")
 
 
 @click.command(cls=SectionCommand)
@@ -88,7 +90,7 @@ def _list(values: dict[str, Any], form: str | None, path: Path | None) -> None:
     if form == "json":
         write(data.dump({"apiVersion": API_VERSION, "kind": "Runs", "items": [r.as_dict() for r in records]}), path)
     elif records:
-        write("\n".join(columns((HEAD, *map(_row, records)))), path)
+        write("\n".join(_table(records)), path)
         left = [record for record in records if record.state != DONE and record.run_id.startswith("kube-")]
         if left and not values["kube_context"]:
             say("note: whether somebody has finished a run since, only the cluster knows: --context NAME")
@@ -96,10 +98,15 @@ def _list(values: dict[str, Any], form: str | None, path: Path | None) -> None:
         write("no run is known here; with --context NAME the cluster is asked", path)
 
 
-def _row(record: RunRecord) -> tuple[str, ...]:
-    by = f"{record.who}@{record.host}" if record.host else "-"
-    cells = (record.run_id, record.began or "-", record.words, record.state, record.step or "-", by)
-    return tuple(map(clean, cells))
+def _table(records: Sequence[RunRecord]) -> Iterator[str]:
+    """A row for each run, and below it when and by whom, within 80 columns."""
+    cells = ((clean(one.run_id), clean(one.state), clean(one.step) or "-", "") for one in records)
+    head, *rows = columns((HEAD, *cells))
+    yield head
+    for record, row in zip(records, rows, strict=True):
+        yield from wrapped(clean(record.words), row.ljust(head.index(HEAD[-1])))
+        by = f"by {record.who}@{record.host}" if record.host else ""
+        yield "  " + clean(", ".join(filter(None, (record.began, by, "in a lab" * in_a_lab(record.run_id)))))
 
 
 UNTOLD = {"verb": "run", "node": "of a node that its journal does not name"}

@@ -212,7 +212,7 @@ def event(name: str | None, file: Path | None, wait: bool) -> None:
 
 
 def _watch(look: Callable[[], list[str]]) -> None:
-    """On a terminal the picture is drawn again; elsewhere what is new is printed."""
+    """On a terminal the picture is drawn again, always with the client's line; elsewhere what is new is printed."""
     console = progress_console()
     if may_redraw(console):
         from rich.live import Live
@@ -220,7 +220,9 @@ def _watch(look: Callable[[], list[str]]) -> None:
 
         with Live(console=console, auto_refresh=False, screen=True) as live:
             while True:
-                live.update(Text("\n".join(look()), no_wrap=True), refresh=True)
+                *shown, client = (Text(line).wrap(console, console.width) for line in look())
+                above = [one for lines in shown for one in lines][: console.height - len(client)]
+                live.update(Text("\n").join([*above, *client]), refresh=True)
                 time.sleep(AGAIN)
     before: list[str] = []
     while True:

@@ -10,6 +10,7 @@ from harness.cluster import DATABASES
 from harness.cluster.client_history import History
 from harness.cluster.recording import Kind, RecordedStep, Recording
 from harness.errors import ExitCode, OvnswapError
+from harness.executors import LAB_BACKENDS
 from harness.procedures.plan import API_VERSION, Plan
 from harness.report.page import ASKED, Page, Run, Shown, Table
 from harness.report.wording import NO_QUORUM, margin, short_subject
@@ -96,6 +97,8 @@ def outcome_lines(run: Outcome) -> list[str]:
     lines = [f"{run.word}: {clean(short_subject(run.plan))}, {run.plan.procedure} procedure{_steps(run)}"]
     if run.backend == "kube" and run.exit_code is ExitCode.OK and run.end is not None:
         lines += [f"next:    {_next(run.end)}"]
+    elif run.backend in LAB_BACKENDS:
+        lines += ["lab:     this was a lab, and no real cluster: that needs --backend kube"]
     if run.history is not None:
         lines += client_lines(run.history, run.end)
     if run.lowest:

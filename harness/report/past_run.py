@@ -9,6 +9,7 @@ from typing import Any
 
 from harness.cluster import Database
 from harness.cluster.recording import Attempt, Kind, Lane, Margin, Mark, RecordedStep, Recording, Seen
+from harness.executors import LAB_BACKENDS
 from harness.report.page import ASKED, Page, Run, Shown
 from harness.report.text import columns
 from harness.steps import from_dict
@@ -105,7 +106,14 @@ def _facts(run: PastRun) -> list[tuple[str, str]]:
         if event["event"] == "backup":
             upto = f", with all entries up to {event['index']}" if event.get("index") is not None else ""
             found.append((f"{event.get('database')}", f"{event.get('path')}, sha256 {event.get('sha256')}{upto}"))
+    if in_a_lab(str(told.get("run_id", ""))):
+        found.insert(0, ("lab", "this was a lab, and no real cluster"))
     return [(title, clean(words)) for title, words in found]
+
+
+def in_a_lab(run_id: str) -> bool:
+    """Whether the run of this name was made in a lab: its name begins with its backend."""
+    return run_id.partition("-")[0] in LAB_BACKENDS
 
 
 def _texts(run: PastRun) -> tuple[tuple[str, str], ...]:
@@ -124,14 +132,13 @@ def _took(step: RecordedStep) -> str:
 def past_page(events: Sequence[Event], path: Path) -> Page:
     """The last run as a page. What the servers showed is in journals since the release that names the nodes."""
     run = last_run(events)
-    rows = (fact for fact in _facts(run) if fact[0] != "command")
-    facts = (("began", str(run.about.get("time", "unknown"))), ("journal", str(path)), *rows)
+    facts = (("began", str(run.about.get("time", "unknown"))), ("journal", str(path)), *_facts(run))
     return Page(
         title=run.subject,
         verdict=run.verdict,
         summary=f"{len(run.steps)} of {run.about.get('steps', '?')} steps",
         facts=facts,
-        replay=(str(run.about.get("command", f"ovnswap history {path}")),),
+        replay=(),
         notes=tuple(clean(reason) for reason in run.reasons),
         runs=(Run("What was done", (Shown(_recording(run), "drawn from the journal"),)),),
         texts=_texts(run),

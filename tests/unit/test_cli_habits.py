@@ -14,6 +14,7 @@ from support_cli import LEAVER, PAGE, SIM, TEXT, complaint, ovnswap, process
 
 from harness.cli import COMMANDS, cli, complete_for_kubectl
 from harness.commands import asked, completion
+from harness.commands.gate import _told_apart
 from harness.errors import ExitCode
 
 
@@ -205,6 +206,34 @@ def test_a_mistyped_command_is_answered_with_the_one_that_was_meant(tmp_path: Pa
     file = tmp_path / "cluster.txt"
     file.touch()
     assert f"`ovnswap status {file}` reads that file" in complaint(ovnswap(str(file)))
+
+
+@pytest.mark.parametrize(
+    ("typed", "answer"),
+    [
+        ("drain x", "Did you mean 'ovnswap plan remove NODE'?"),
+        ("rollback", "Did you mean 'ovnswap abort --back'?"),
+        ("completion", "Choose from: bash, zsh, fish"),
+        ("plan replace a with b", "-> --with b;"),
+        (f"plan replace a --with {PAGE}/nb.txt", f"no new node is named -> --with NEW {PAGE}/nb.txt"),
+    ],
+)
+def test_a_mistake_leads_on(typed: str, answer: str) -> None:
+    assert answer in complaint(ovnswap(*typed.split()))
+
+
+def test_the_gate_takes_what_kubectl_printed_behind_its_runbooks() -> None:
+    page, texts = str(PAGE / "remove.txt"), tuple(str(PAGE / name) for name in ("pods.txt", "nb.txt", "sb.txt"))
+    assert _told_apart(("guarded", page, *texts, str(PAGE))) == (("guarded", page), (*texts, str(PAGE)))
+
+
+def test_a_run_in_a_lab_says_so_then_and_later(tmp_path: Path) -> None:
+    env = {"XDG_STATE_HOME": str(tmp_path)}
+    assert "\nlab:     this was a lab" in ovnswap("apply", "remove", LEAVER, env=env).stdout
+    listed = ovnswap("history", env=env).stdout.splitlines()
+    assert listed[-1].endswith(", in a lab")
+    assert max(map(len, listed)) <= 80
+    assert "\nlab:     this was a lab" in ovnswap("history", listed[1].split()[0], env=env).stdout
 
 
 def test_help_has_options_of_labs_apart() -> None:

@@ -109,7 +109,7 @@ def test_a_journal_without_its_node_is_listed(tmp_path: Path) -> None:
     env = {"XDG_STATE_HOME": str(tmp_path)}
     listed = ovnswap("history", env=env)
     assert listed.exit_code == 0
-    assert "add of a node that its journal does not name" in listed.stdout
+    assert "add of a node that its journal does not name" in " ".join(listed.stdout.split())
     assert "2 lines of" in ovnswap("history", "kube-7", env=env).stderr
     assert ovnswap("history", "kube-7", "--report", str(tmp_path / "run.html"), env=env).exit_code == 0
 
