@@ -23,6 +23,7 @@ from harness.cluster import (
 )
 from harness.cluster.addresses import split_list
 from harness.cluster.deployed import Installation
+from harness.cluster.rollout_order import is_updated
 from harness.errors import Inconclusive, StepFailed
 from harness.executor import Reply, Timing, WaitTimeout
 from harness.executors.door import FIELD_MANAGER, PAUSE, Door, Failure, Object, Objects
@@ -213,6 +214,18 @@ def environment_patch(kind_of_template: Object, variable: str, value: str) -> Ob
 
 T = TypeVar("T")
 V = TypeVar("V")
+
+ROLLING = 5.0
+"""Seconds that a look waits for servers while a rollout takes pods away. The next pod goes as soon as the new one has
+been Ready for ``minReadySeconds``, and the rollout has to be held before that."""
+
+
+def is_rolling(workloads: Iterable[Workload], pods: Iterable[Pod]) -> bool:
+    """Whether a rollout of ovn-central that nobody holds has pods left to replace."""
+    central = next((one for one in workloads if one.name == CENTRAL and not one.paused), None)
+    return central is not None and any(
+        pod.app == CENTRAL and pod.active and not is_updated(pod, central) for pod in pods
+    )
 
 
 class Look(NamedTuple):

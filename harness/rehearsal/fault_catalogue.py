@@ -25,6 +25,9 @@ class OperatorFault(Enum):
     replicas and OVN_DB_IPS too; REINSTALL an install script, which also labels nodes again. TEMPLATE is somebody who
     changes the template of ovn-central, so that each pod has to be replaced; HOLDS and LETS_GO pause its rollout and
     resume it.
+
+    LOCK, SLOW and CLOCK are what the executor for real clusters makes of a lock that is taken away, of servers that
+    answer late, and of a clock that jumps; tests/operate/test_random_interference.py does the same to that executor.
     """
 
     DIES = "dies"
@@ -41,6 +44,9 @@ class OperatorFault(Enum):
     TEMPLATE = "template"
     HOLDS = "holds"
     LETS_GO = "lets-go"
+    LOCK = "lock"
+    SLOW = "slow"
+    CLOCK = "clock"
 
 
 @dataclass(frozen=True, slots=True)
@@ -127,6 +133,11 @@ _ALL = (
     NamedFault("template", "somebody else changes ovn-central's template meanwhile", hands=OperatorFault.TEMPLATE),
     NamedFault("foreign-pause", "somebody else pauses ovn-central's rollout", hands=OperatorFault.HOLDS),
     NamedFault("foreign-resume", "somebody else lets ovn-central's rollout go", hands=OperatorFault.LETS_GO),
+    NamedFault(
+        "lost-lock", "the run loses its lock: all it may still do is hold the rollout", hands=OperatorFault.LOCK
+    ),
+    NamedFault("slow-answers", "servers take 15 s for each answer, for two minutes", hands=OperatorFault.SLOW),
+    NamedFault("clock", "Kubernetes' clock jumps an hour ahead of the operator's", hands=OperatorFault.CLOCK),
 )
 
 FAULTS = {trouble.name: trouble for trouble in _ALL}

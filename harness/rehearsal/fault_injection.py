@@ -17,8 +17,9 @@ from harness.cluster import DATABASES, ClusterView, Database
 from harness.cluster.faults import ENDS, LATENT, Fault, FaultKind, FaultPlan, TimedFault
 from harness.cluster.health import member_hosts
 from harness.cluster.recording import Kind
-from harness.errors import BadInput, Inconclusive
+from harness.errors import BadInput, Inconclusive, StepFailed
 from harness.executor import LabExecutor, WaitTimeout
+from harness.executors.cluster import ROLLING, is_rolling
 from harness.invariants.mutations import CHANGES
 from harness.procedures.wanted import Wanted, make
 from harness.rehearsal import fault_catalogue, partial_heal, second_operator
@@ -46,6 +47,8 @@ AT_ONCE = (
 
 SESSION_LOST_FOR = 600.0
 STALE_LOOKS = 3
+SLOW_ANSWER, SLOW_FOR = 15.0, 120.0
+CLOCK_AHEAD = 3600.0
 AUTOMATION_KICKS_FOR = 60.0
 """Cluster seconds for which automation goes on kicking servers that it does not know."""
 
@@ -133,6 +136,9 @@ class FaultInjector(ExecutorWrapper):
         self._loses_answer: InjectedFault | None = None
         self._stale: list[ClusterView] = []
         self._shows_old_looks: InjectedFault | None = None
+        self._lasting: dict[OperatorFault, tuple[InjectedFault, float]] = {}
+        """A lost lock, slow answers and a clock that is ahead, each with its beginning."""
+        self._let_go = False
         self._before: ClusterView | None = None
         self._earlier: ClusterView | None = None
         self._awaited: list[PlannedFault] = []
@@ -195,6 +201,7 @@ class FaultInjector(ExecutorWrapper):
         self._dead = False
         self._answer_is_lost = ()
         self._stale.clear()
+        self._lasting.clear()
         self._hits.clear()
         self._awaited.clear()
 
@@ -239,6 +246,11 @@ class FaultInjector(ExecutorWrapper):
     def perform(self, action: Action[T]) -> T:
         if self._dead:
             raise OperatorDied
+        holds = self._let_go and action.what == "pause"
+        self._let_go = action.what == "resume" or (self._let_go and not holds)
+        if OperatorFault.LOCK in self._lasting and not holds:
+            self._lasting[OperatorFault.LOCK][0].changed = True
+            raise StepFailed("this run has lost its lock", todo="run the same command again")
         if not self._changed:
             self.monitor.acts(self._lab.view())
         self.monitor.sent.append(str(action))
@@ -258,11 +270,30 @@ class FaultInjector(ExecutorWrapper):
             raise OperatorDied
         view = self._lab.view()
         self._timeline.observe(view)
+        if self._lasting:
+            view = self._hampered(view)
         if not self._stale:
             return view
         if self._shows_old_looks is not None:
             self._shows_old_looks.changed = True
         return self._stale.pop()
+
+    def _hampered(self, view: ClusterView) -> ClusterView:
+        """``view`` as it arrives: late, or with the times of a clock that is ahead."""
+        slow, since = self._lasting.get(OperatorFault.SLOW, (None, 0.0))
+        if slow is not None and view.at < since + SLOW_FOR:
+            slow.changed = True
+            self._lab.sleep(ROLLING if is_rolling(view.workloads, view.pods) else SLOW_ANSWER)
+        clock, since = self._lasting.get(OperatorFault.CLOCK, (None, 0.0))
+        if clock is None:
+            return view
+
+        def ahead(at: float | None) -> float | None:
+            return at + CLOCK_AHEAD if at is not None and at > since else at
+
+        pods = tuple(replace(pod, created=ahead(pod.created), ready_since=ahead(pod.ready_since)) for pod in view.pods)
+        clock.changed |= pods != view.pods
+        return replace(view, pods=pods)
 
     def wait(self, condition: Callable[[], T | None], timeout: float, reason: str) -> T:
         def looked() -> T | None:
@@ -305,7 +336,7 @@ class FaultInjector(ExecutorWrapper):
     @property
     def _calm(self) -> bool:
         """Whether no fault is active or still to come."""
-        to_come = self._hits or self._awaited or self._stale or self._answer_is_lost or self._dead
+        to_come = self._hits or self._awaited or self._stale or self._answer_is_lost or self._dead or self._lasting
         now = self._lab.now()
         return (
             not to_come
@@ -416,6 +447,9 @@ class FaultInjector(ExecutorWrapper):
                 injected.changed = second_operator.hold(self._lab, held=True)
             case OperatorFault.LETS_GO:
                 self._put_back(injected, partial(second_operator.hold, held=False))
+            case OperatorFault.LOCK | OperatorFault.SLOW | OperatorFault.CLOCK:
+                if self._case.wanted.procedure == "guarded":  # people and their scripts do not use that executor
+                    self._lasting[hands] = injected, self._lab.now()
             case OperatorFault.DIES:
                 injected.changed = self._dead = True
                 raise OperatorDied

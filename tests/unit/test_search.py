@@ -89,6 +89,19 @@ def test_what_somebody_else_does_to_the_rollout_is_survived(title: str, trouble:
     assert summary.digest != calm_remove().digest
 
 
+def test_a_run_that_loses_its_lock_holds_the_rollout_and_is_finished_by_the_next() -> None:
+    summary = rehearse(REMOVE, f"{step(REMOVE, 'roll pod 2 of 3')}:during:lost-lock")
+    assert summary.verdict is Verdict.DONE, summary.reasons
+    assert summary.ends[:2] == ("stopped", "done")
+    assert not [words for _, words in summary.story if "nobody holds it" in words]
+
+
+@pytest.mark.parametrize("trouble", ["slow-answers", "clock"])
+def test_late_answers_and_wrong_times_stop_no_run(trouble: str) -> None:
+    summary = rehearse(REMOVE, f"{step(REMOVE, 'roll pod 1 of 3')}:before:{trouble}")
+    assert (summary.verdict, summary.ends[0]) == (Verdict.DONE, "done"), summary.reasons
+
+
 def test_a_second_operator_with_the_same_command_does_no_harm() -> None:
     number = step(REMOVE, "roll pod 1 of 3")
     summary = rehearse(REMOVE, f"{number}:before:second-operator")

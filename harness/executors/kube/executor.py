@@ -15,11 +15,10 @@ from pathlib import Path
 from harness.cluster import DATABASES, ClusterView, Database, NodeFiles, Report, Versions, kube_objects
 from harness.cluster.addresses import host_of
 from harness.cluster.database_copy import LAST_COPY
-from harness.cluster.rollout_order import is_updated
 from harness.cluster.statements import of_one_look
 from harness.errors import BadInput, Locked, StepFailed
 from harness.executor import Capability, Reply, Timing
-from harness.executors.cluster import ClusterExecutor, Look
+from harness.executors.cluster import ROLLING, ClusterExecutor, Look, is_rolling
 from harness.executors.door import PAUSE, Object
 from harness.executors.kube import big_cluster, discovery, lease, ovsdb_commands, permissions
 from harness.executors.kube.api import Api, Objects
@@ -34,10 +33,6 @@ POLL = 2.0
 GLANCE = 2.0
 """Seconds that a look waits longer than for the others for a server that did not answer the last time: its machine may
 drop all packets."""
-
-ROLLING = 5.0
-"""Seconds that a look waits for servers while a rollout takes pods away. The next pod goes as soon as the new one has
-been Ready for ``minReadySeconds``, and the rollout has to be held before that."""
 
 __all__ = ["Api", "Installation", "KubernetesExecutor", "Locked", "connect", "open_api"]
 
@@ -184,9 +179,7 @@ class KubernetesExecutor(ClusterExecutor):
             self._named.update(node.name for node in found.nodes if self.installation.label[0] in node.labels)
             if len(found.nodes) > big_cluster.NODES:
                 self._big = big_cluster.BigCluster(self.objects, self.installation.namespace, self.began, found)
-        central = next((one for one in found.workloads if one.name == CENTRAL), None)
-        pods = [pod for pod in found.pods if pod.app == CENTRAL and pod.active]
-        self._rolling = central is not None and not central.paused and not all(is_updated(pod, central) for pod in pods)
+        self._rolling = is_rolling(found.workloads, found.pods)
         return found
 
     def ask(self, pods: Mapping[str, Object]) -> tuple[Report, ...]:
