@@ -9,7 +9,8 @@ import gzip
 import json
 import re
 import threading
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import closing
 from datetime import UTC, datetime
 from functools import partial
 from pathlib import Path
@@ -20,7 +21,8 @@ import pytest
 
 from fake_kube import resources
 from fake_kube.answers import Refusal
-from harness.cluster import Database
+from harness.cluster import Database, Versions
+from harness.cluster.spec import ClusterSpec
 from harness.console.containers import Containers, NotRunning
 from harness.console.objects import Objects
 from harness.console.requests import Requests, Target, Wanted
@@ -30,6 +32,8 @@ from harness.executors.kube import api as kube_api
 from harness.executors.kube import discovery, executor, lease, node_directory, ovsdb_commands, pod_exec
 from harness.executors.kube.pod_exec import ExecResult, Verdict
 from harness.executors.sim.executor import SimulatedExecutor
+
+RECENT = Versions((1, 30), "v1.13.15", "3.1")
 
 BEGAN = 1_767_225_600.0
 """The wall clock when a lab's clock is 0: 2026-01-01."""
@@ -192,3 +196,15 @@ def through_the_door(
     made = executor.KubernetesExecutor(api, found, backups=backups, may_create_pods=True)
     made.acquire("this-run")
     return made
+
+
+@pytest.fixture
+def lab() -> Iterator[SimulatedExecutor]:
+    spec = ClusterSpec(members=3, spares=1, versions=RECENT)
+    with closing(SimulatedExecutor(spec)) as made:
+        yield made
+
+
+@pytest.fixture
+def real(lab: SimulatedExecutor, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> executor.KubernetesExecutor:
+    return through_the_door(lab, tmp_path, monkeypatch)

@@ -1,18 +1,18 @@
 """The executor for real clusters while machines are silent, answers come late, and other people change things. The
 cluster is simulated, and its clock counts how long everything takes."""
 
+# ruff: noqa: F811
 from __future__ import annotations
 
 import math
-from collections.abc import Iterator
 from contextlib import closing, suppress
 from pathlib import Path
 from typing import Any
 
 import pytest
-from support_door import through_the_door
+from support_door import RECENT, lab, real, through_the_door  # noqa: F401
 
-from harness.cluster import CENTRAL, Versions, health, rollout_order
+from harness.cluster import CENTRAL, Database, health, rollout_order
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.spec import ClusterSpec
 from harness.errors import Refused, StepFailed
@@ -27,24 +27,11 @@ from harness.runner import Progress, run
 from harness.runner.session import JudgedSession
 from harness.steps import RollNextPod, Scale
 
-RECENT = Versions((1, 30), "v1.13.15", "3.1")
 NODES = [f"kube-ovn-control-plane{number}" for number in ("", 2, 3, 4)]
 
 
 class Seen(Exception):
     """The test has seen what it wanted."""
-
-
-@pytest.fixture
-def lab() -> Iterator[SimulatedExecutor]:
-    spec = ClusterSpec(members=3, spares=1, versions=RECENT)
-    with closing(SimulatedExecutor(spec)) as made:
-        yield made
-
-
-@pytest.fixture
-def real(lab: SimulatedExecutor, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> KubernetesExecutor:
-    return through_the_door(lab, tmp_path, monkeypatch)
 
 
 def planned(executor: KubernetesExecutor, verb: str, node: str, spare: str = "") -> Plan:
@@ -237,3 +224,16 @@ def test_a_newcomer_that_has_begun_to_vote_can_be_taken_out_again() -> None:
         run(lab, make(Wanted("guarded", "remove", newcomer), lab.view(), lab.files))
         assert not health.all_problems(lab.view())
         assert len(lab.view().node_ips) == 5
+
+
+def test_a_replacement_with_election_timers_of_a_minute(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The leader is killed when the second pod is to be rolled."""
+    with closing(SimulatedExecutor(ClusterSpec(spares=1, versions=RECENT, election_timer_ms=60_000))) as lab:
+        real = through_the_door(lab, tmp_path, monkeypatch)
+
+        def kill(now: Progress) -> None:
+            if now.kind == "started" and now.step.title == "roll pod 2 of 4":
+                lab.inject(Fault(FaultKind.CRASH, (lab.view().leader(Database.NB)[0],)))
+
+        run(real, planned(real, "replace", NODES[2], NODES[3]), watch=kill)
+        assert not health.all_problems(lab.view())

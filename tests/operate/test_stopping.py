@@ -25,6 +25,16 @@ def _state(tmp_path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path))
 
 
+@pytest.fixture(autouse=True)
+def _heeds_signals():
+    """A shell without job control, and nohup, hand on that signals are ignored."""
+    usual = {signal.SIGINT: signal.default_int_handler, signal.SIGHUP: signal.SIG_DFL}
+    before = {number: signal.signal(number, handler) for number, handler in usual.items()}
+    yield
+    for number, handler in before.items():
+        signal.signal(number, handler)
+
+
 def stopped_after(text: str) -> int:
     found = re.search(r"stopped after step (\d+) of", text)
     assert found is not None, text
@@ -51,8 +61,8 @@ def test_a_write_that_waits_too_long_stops_it_but_not_without_a_leader() -> None
     words = ("apply", "remove", LEAVER, "--procedure", "documented", "--pace", "15", *SIM)
     result = ovnswap(*words, "--max-stall", "5")
     assert re.search(r"(?m)^stopping: a write in nb has waited for \d+ s; the next safe point is after", result.stderr)
-    if result.exit_code == ExitCode.STOPPED_SAFE:
-        assert "has no leader" not in result.stdout
+    assert result.exit_code == ExitCode.STOPPED_SAFE
+    assert "has no leader" not in result.stdout
 
 
 def test_a_lost_majority_stops_it_in_a_lab_too() -> None:

@@ -19,8 +19,10 @@ sys.path += [str(Path(__file__).parents[1] / folder) for folder in ("unit", "col
 
 from tests.diagnosis import test_even_members as even
 from tests.operate import test_interference as interference
-from tests.operate.test_interference import lab, real  # noqa: F401
+from tests.operate import test_lock as lock
+from tests.operate.test_lock import lab, other, real  # noqa: F401
 from tests.unit import test_kube_changes as changes
+from tests.unit import test_rare_cases as rare
 from tests.unit import test_runner as runner
 from tests.unit import test_steps_guarded as steps
 from tests.unit import test_text_stays_text as text
@@ -86,7 +88,7 @@ PLANTED = {
         "harness.executors.kube.lease:Lock.check",
         "> TTL - RENEW / 2:\n        self._renew()",
         "> TTL + RENEW / 2:\n        self._renew()",
-        changes.test_a_run_believes_in_its_lock_for_less_time_than_others_wait,
+        lock.test_a_run_believes_in_its_lock_for_less_time_than_others_wait,
     ),
     "milliseconds for seconds": Planted(
         "harness.executors.kube.executor:KubernetesExecutor.ask",
@@ -98,7 +100,7 @@ PLANTED = {
         "harness.executors.kube.lease:Lock._body",
         'meta["resourceVersion"] = item["metadata"]["resourceVersion"]',
         "pass",
-        changes.test_of_two_that_have_both_seen_the_free_lock_one_gets_it,
+        lock.test_of_two_that_have_both_seen_the_free_lock_one_gets_it,
     ),
     "a name without quotes in a plan": Planted(
         "harness.steps.lines:copied_out",
@@ -108,11 +110,71 @@ PLANTED = {
         {"payload": "expansion"},
     ),
     "a name without quotes in what status prints": Planted(
-        "harness.diagnosis.conditions.majority:_protect",
+        "harness.diagnosis.kubectl:save",
         "{word(f'./{node}-{database.file}')}",
         "./{node}-{database.file}",
         text.test_no_command_of_a_finding_runs_what_stands_in_a_name,
         {"payload": "expansion"},
+    ),
+    "a connected server taken for down": Planted(
+        "harness.diagnosis.servers:Server.is_down",
+        "if self.runs:",
+        "if self.takes_part:",
+        rare.test_servers_that_are_connected_run_even_if_they_cannot_be_asked,
+    ),
+    "a recovery of nothing": Planted(
+        "harness.procedures.recover:recover",
+        "if not lost:",
+        "if False:",
+        rare.test_no_recovery_is_granted_while_all_members_elect_a_leader,
+    ),
+    "a line that is not there": Planted(
+        "harness.procedures.no_copy:_anew",
+        "(view)[0]",
+        "(view)[1]",
+        rare.test_without_a_copy_and_a_labelled_node_the_advice_begins_with_a_label,
+    ),
+    "a node's name for its address": Planted(
+        "harness.steps.retire:StopMachine.commands",
+        'self.node, self.address, "systemctl',
+        'self.address, self.node, "systemctl',
+        rare.test_each_line_that_stops_a_machine_asks_for_its_address,
+    ),
+    "a change taken for a look": Planted(
+        "harness.steps.foreseen:interchangeable",
+        " and other.read_only",
+        "",
+        rare.test_a_change_stays_behind_a_look_if_nobody_knows_what_they_touch,
+    ),
+    "the log of the new container": Planted(
+        "harness.diagnosis.kubectl:log",
+        "not pod.ready",
+        "pod.ready",
+        rare.test_the_log_of_a_container_that_has_crashed_is_that_of_its_last_run,
+    ),
+    "a status of two servers believed": Planted(
+        "harness.evidence.wholeness:_losses",
+        'status.leader != "self"',
+        "False",
+        rare.test_a_leader_that_names_another_leader_is_made_of_two_statuses,
+    ),
+    "a pod named before its database": Planted(
+        "harness.steps.rollout:KeepPodForLast.blocked",
+        "not found and ",
+        "",
+        rare.test_a_database_without_a_leader_is_named_before_a_pod_that_is_not_ready,
+    ),
+    "no last look": Planted(
+        "harness.runner.session:JudgedSession.ended",
+        "self.view()\n    super().ended(how, reason)",
+        "Session.ended(self, how, reason)",
+        rare.test_a_run_ends_with_a_look_that_is_told,
+    ),
+    "a lock that is not given back": Planted(
+        "harness.executors.kube.executor:KubernetesExecutor.close",
+        "lock.release()",
+        "pass",
+        lock.test_a_run_that_has_ended_locks_nobody_out,
     ),
 }
 

@@ -5,9 +5,7 @@ from __future__ import annotations
 import os
 import socket
 from collections.abc import Iterator
-from contextlib import closing
 from pathlib import Path
-from typing import Any
 
 import pytest
 
@@ -16,9 +14,9 @@ pytest.importorskip("kubernetes", reason="the package kubernetes is missing: pip
 from support_api_server import DEPLOYMENT, LEASE, UID, ApiServer, Socket, api_server, fill, kubeconfig, pod, status
 
 from harness.cluster import Database
-from harness.errors import BadInput, ExitCode, Inconclusive, Locked, Refused, StepFailed
+from harness.errors import Inconclusive, Refused, StepFailed
 from harness.executors.kube import executor as kubernetes
-from harness.executors.kube import lease, node_directory
+from harness.executors.kube import node_directory
 from harness.executors.kube.executor import KubernetesExecutor
 from harness.invariants.mutations import CHANGES
 
@@ -241,85 +239,10 @@ def test_a_new_cluster_of_a_big_database_has_a_limit_of_its_own(
     assert not [path for path in server.objects if "ovnswap-files" in path]
 
 
-def test_a_second_operator_is_refused_and_told_who(config: Path, executor: KubernetesExecutor) -> None:
-    assert executor.lock is not None
-    executor.lock.step = "3/9 kick"
-    executor.lock._renew()
-    other = kubernetes.connect(config, "lab", UID)
-    with pytest.raises(Locked, match=r"on .* \(process \d+\), run run-1, .*at step 3/9 kick") as refused:
-        other.acquire("run-2")
-    assert refused.value.exit_code is ExitCode.LOCKED
-    other.close()
-
-
 def _age(server: ApiServer, **annotations: str) -> None:
     item = server.objects[LEASE]
     item["metadata"]["annotations"].update({f"ovnswap/{k}": v for k, v in annotations.items()})
     server.put(LEASE, item)
-
-
-def test_an_expired_lock_is_taken_over(server: ApiServer, config: Path, executor: KubernetesExecutor) -> None:
-    _age(server, host="elsewhere")
-    executor.lock._stop.set()  # type: ignore[union-attr]
-    server.objects[LEASE]["spec"] |= {"renewTime": "2020-01-01T00:00:00.000000Z", "leaseDurationSeconds": 1}
-    other = kubernetes.connect(config, "lab", UID)
-    left = other.acquire("run-2")
-    assert left is not None
-    assert (left.run_id, left.live) == ("run-1", False)
-    assert executor.lock is not None
-    executor.lock._stop.clear()
-    executor.lock._renew()
-    with pytest.raises(StepFailed, match=r"has lost its lock; it is held by .*run-2"):
-        executor.scale("ovn-central", 2)
-    other.close()
-
-
-def test_a_live_run_keeps_its_lock_whatever_clocks_say(
-    server: ApiServer, config: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    """One cluster has two API servers, and the clock of the second is ahead by more than a Lease lasts."""
-    monkeypatch.setattr(lease, "RENEW", 0.2)
-    with api_server() as ahead, closing(kubernetes.connect(config, "lab", UID)) as first:
-        ahead.objects = server.objects
-        ahead.ahead = 70.0
-        first.acquire("run-1")
-        _age(server, host="elsewhere")
-        second = kubernetes.connect(kubeconfig(tmp_path / "other", ahead.url), "lab", UID)
-        with pytest.raises(Locked, match=r"run run-1, .*; renewed 0 s ago"):
-            second.acquire("run-2")
-        first.may_change()
-
-
-def test_a_run_believes_in_its_lock_for_less_time_than_others_wait(
-    server: ApiServer, executor: KubernetesExecutor, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    executor.api.patience, now = 0.0, lease._elapsed()
-    monkeypatch.setattr(lease, "_elapsed", lambda: now + 55.0)
-    server.answers["PUT", LEASE] = status(503, "busy")
-    with pytest.raises(StepFailed, match="can't be renewed"):
-        executor.scale("ovn-central", 2)
-    del server.answers["PUT", LEASE]
-    executor.scale("ovn-central", 2)  # it is renewed at once
-
-
-def test_of_two_that_have_both_seen_the_free_lock_one_gets_it(
-    server: ApiServer, config: Path, executor: KubernetesExecutor, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    executor.close()
-    second, third = (kubernetes.connect(config, "lab", UID) for _ in range(2))
-    find = second.api.find
-
-    def slow(*words: Any) -> Any:
-        found = find(*words)
-        if second.api.find is not find:
-            monkeypatch.setattr(second.api, "find", find)
-            third.acquire("run-3")
-        return found
-
-    monkeypatch.setattr(second.api, "find", slow)
-    with pytest.raises(Locked, match="run run-3"):
-        second.acquire("run-2")
-    third.close()
 
 
 def test_the_lock_of_a_dead_process_of_this_machine_is_taken_at_once(
@@ -335,14 +258,6 @@ def test_the_lock_of_a_dead_process_of_this_machine_is_taken_at_once(
     assert left is not None
     assert left.pid == gone
     other.close()
-
-
-def test_a_lock_is_released_by_its_run_id_only(executor: KubernetesExecutor) -> None:
-    where = executor.installation.namespace
-    with pytest.raises(BadInput, match="run run-9 does not hold the lock"):
-        lease.release(executor.api, where, "run-9")
-    assert lease.release(executor.api, where, "run-1").run_id == "run-1"
-    assert lease.read(executor.api, where) is None
 
 
 def test_each_missing_permission_is_named_before_anything_is_changed(server: ApiServer, config: Path) -> None:
@@ -363,11 +278,6 @@ def test_after_a_change_nobody_reads_that_nothing_was_changed(server: ApiServer,
     server.answers["GET", DEPLOYMENT] = status(503, "busy")
     with pytest.raises(StepFailed, match="what was changed so far stands"):
         executor.scale("ovn-central", 3)
-
-
-def test_a_run_that_has_ended_locks_nobody_out(executor: KubernetesExecutor) -> None:
-    executor.close()
-    assert lease.read(executor.api, executor.installation.namespace) is None
 
 
 def test_all_pods_of_an_app_are_deleted(server: ApiServer, executor: KubernetesExecutor) -> None:

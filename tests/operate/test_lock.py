@@ -1,0 +1,104 @@
+"""The lock, by the code for real clusters against the lab's API server. The lab's clock counts all waits."""
+
+# ruff: noqa: F811
+from __future__ import annotations
+
+from datetime import timedelta
+
+import pytest
+from support_door import LabApi, lab, real  # noqa: F401
+
+from harness.cluster import CENTRAL
+from harness.errors import BadInput, ExitCode, Locked, StepFailed
+from harness.executors.kube import lease
+from harness.executors.kube.api import Failure
+from harness.executors.kube.executor import KubernetesExecutor
+
+
+@pytest.fixture
+def other(lab, real):
+    """Makes the executor of somebody else, whose API server's clock is ``ahead``."""
+
+    def made(ahead: float = 0.0) -> KubernetesExecutor:
+        api = LabApi(lab)
+        now = api.server_now
+        api.server_now = lambda: now() + timedelta(seconds=ahead)
+        return KubernetesExecutor(api, real.installation)
+
+    return made
+
+
+def no_renewals(real: KubernetesExecutor, patch: pytest.MonkeyPatch) -> None:
+    ask = real.api.request
+
+    def request(api, *words, **options):
+        if api == "leases":
+            raise Failure(503, "busy", sent=False)
+        return ask(api, *words, **options)
+
+    patch.setattr(real.api, "request", request)
+
+
+def test_a_second_operator_is_refused_and_told_who(lab, real, other) -> None:
+    real.lock.step = "3/9 kick"
+    lab.sleep(lease.RENEW)
+    with pytest.raises(Locked, match=r"on .* \(process \d+\), run this-run, .*at step 3/9 kick") as refused:
+        other().acquire("run-2")
+    assert refused.value.exit_code is ExitCode.LOCKED
+
+
+def test_a_lock_is_taken_over_when_nobody_was_seen_to_renew_it(lab, real, other) -> None:
+    with pytest.MonkeyPatch.context() as patch:
+        no_renewals(real, patch)
+        lab.sleep(lease.TTL + 1.0)
+        began = lab.now()
+        left = other().acquire("run-2")
+    assert (left.run_id, left.live) == ("this-run", False)
+    assert lab.now() - began >= lease.TTL
+    with pytest.raises(StepFailed, match=r"has lost its lock; it is held by .*run-2"):
+        real.scale(CENTRAL, 2)
+
+
+@pytest.mark.parametrize("ahead", [70.0, -70.0, 3600.0])
+def test_a_live_run_keeps_its_lock_whatever_clocks_say(real, other, ahead: float) -> None:
+    with pytest.raises(Locked, match=r"run this-run, .*; renewed 0 s ago"):
+        other(ahead).acquire("run-2")
+    real.may_change()
+
+
+def test_a_run_believes_in_its_lock_for_less_time_than_others_wait(lab, real) -> None:
+    real.api.patience = 0.0
+    with pytest.MonkeyPatch.context() as patch:
+        no_renewals(real, patch)
+        lab.sleep(55.0)
+        with pytest.raises(StepFailed, match="can't be renewed"):
+            real.scale(CENTRAL, 2)
+    real.scale(CENTRAL, 2)  # it is renewed at once
+
+
+def test_of_two_that_have_both_seen_the_free_lock_one_gets_it(real, other) -> None:
+    real.close()
+    second, third = other(), other()
+    find = second.api.find
+
+    def slow(*words):
+        found, second.api.find = find(*words), find
+        third.acquire("run-3")
+        return found
+
+    second.api.find = slow
+    with pytest.raises(Locked, match="run run-3"):
+        second.acquire("run-2")
+
+
+def test_a_lock_is_released_by_its_run_id_only(real) -> None:
+    where = real.installation.namespace
+    with pytest.raises(BadInput, match="run run-9 does not hold the lock"):
+        lease.release(real.api, where, "run-9")
+    assert lease.release(real.api, where, "this-run").run_id == "this-run"
+    assert lease.read(real.api, where) is None
+
+
+def test_a_run_that_has_ended_locks_nobody_out(real) -> None:
+    real.close()
+    assert lease.read(real.api, real.installation.namespace) is None

@@ -1,0 +1,102 @@
+"""Rare cases in which a small mistake of ours would mislead an operator. ``tests/quality/test_wrong_way.py`` plants
+such mistakes."""
+
+from __future__ import annotations
+
+from contextlib import closing
+from dataclasses import dataclass, replace
+
+import pytest
+from support_views import healthy, names_of
+
+from harness import executors
+from harness.cluster import DATABASES, Database, NodeFiles, Report
+from harness.cluster.spec import ClusterSpec
+from harness.cluster.view import PeerConnection
+from harness.diagnosis import diagnose, kubectl
+from harness.errors import BadInput
+from harness.evidence.sections import Asked
+from harness.evidence.wholeness import what_is_lost
+from harness.procedures.wanted import Wanted, make
+from harness.runner.session import JudgedSession
+from harness.steps import KeepPodForLast, Step, StopMachine, foreseen
+
+A, B, C = names_of(3)
+
+
+def test_servers_that_are_connected_run_even_if_they_cannot_be_asked() -> None:
+    cluster = healthy(3)
+    for database in DATABASES:
+        peers = tuple(PeerConnection(one.sid4, outgoing=True) for one in cluster.raft[database].servers[1:])
+        cluster.leaderless(database).tell(database, A, connections=peers)
+    view = cluster.view()
+    reports = tuple(one if one.node == A else Report(one.node, one.database, None, "no answer") for one in view.reports)
+    found = {check.id for check in diagnose(replace(view, reports=reports))}
+    assert "LEADER" in found
+    assert "majority-away" not in found
+
+
+def test_no_recovery_is_granted_while_all_members_elect_a_leader() -> None:
+    view = healthy(3).leaderless(Database.NB).leaderless(Database.SB).view()
+    assert make(
+        Wanted("guarded", "recover", ""), view, lambda node: NodeFiles(node, tuple(one.file for one in DATABASES))
+    ).refusals
+
+
+def test_without_a_copy_and_a_labelled_node_the_advice_begins_with_a_label() -> None:
+    view = healthy(3).set_env("ovn-central", "NODE_IPS", "192.0.2.7").view()
+    bare = replace(view, nodes=tuple(replace(node, labels={}) for node in view.nodes), pods=(), reports=())
+    with pytest.raises(BadInput, match="begin with empty databases: kubectl label node"):
+        make(Wanted("guarded", "recover", "", gone=("192.0.2.7",)), bare, lambda node: NodeFiles(node, ()))
+
+
+def test_each_line_that_stops_a_machine_asks_for_its_address() -> None:
+    for line in StopMachine(C, "172.18.0.5", "/etc/origin/ovn").commands(healthy(3).view()):
+        command, _, comment = line.partition("  # on ")
+        assert "172.18.0.5" in command
+        assert comment.startswith(C)
+
+
+@dataclass(frozen=True)
+class _Look(Step):
+    read_only = True
+
+
+@dataclass(frozen=True)
+class _Change(Step):
+    pass
+
+
+def test_a_change_stays_behind_a_look_if_nobody_knows_what_they_touch() -> None:
+    assert foreseen.interchangeable(_Look(), _Look())
+    assert not foreseen.interchangeable(_Look(), _Change())
+    assert not foreseen.interchangeable(_Change(), _Look())
+
+
+def test_one_object_that_is_asked_for_by_kind_and_name_is_no_list_of_all() -> None:
+    assert Asked("kubectl", ("get", f"node/{A}")).lists_some
+    assert not Asked("kubectl", ("get", "node")).lists_some
+
+
+def test_a_leader_that_names_another_leader_is_made_of_two_statuses() -> None:
+    _, status = healthy(3).view().leader(Database.NB)
+    assert "Leader: abcd" in what_is_lost(replace(status, leader="abcd"))
+
+
+def test_the_log_of_a_container_that_has_crashed_is_that_of_its_last_run() -> None:
+    cluster = healthy(3)
+    cluster.put_pod(cluster.pod_on(A).name, restarts=2).put_pod(cluster.pod_on(B).name, restarts=2, ready=False)
+    assert [kubectl.log(cluster.view(), node).endswith(" --previous") for node in (A, B)] == [False, True]
+
+
+def test_a_database_without_a_leader_is_named_before_a_pod_that_is_not_ready() -> None:
+    cluster = healthy(3).leaderless(Database.NB)
+    view = cluster.put_pod(cluster.pod_on(C).name, ready=False).view()
+    assert "no leader" in KeepPodForLast(C).blocked(view).seen
+
+
+def test_a_run_ends_with_a_look_that_is_told() -> None:
+    looks = []
+    with closing(executors.create("sim", ClusterSpec())) as lab:
+        JudgedSession(lab, looks.append).ended("done")
+    assert len(looks) == 1
