@@ -16,6 +16,7 @@ from harness.errors import BadInput
 from harness.procedures.plan import Plan
 from harness.procedures.wanted import Wanted, make
 from harness.rehearsal.case import Case, PlannedFault
+from harness.rehearsal.fault_catalogue import FAULTS
 from harness.rehearsal.single_run import RunSummary, Verdict
 from harness.rehearsal.statistics import Tally, cells
 from harness.report.rehearsal import Words, replay
@@ -73,7 +74,7 @@ def test_a_report_is_written_replaced_and_fits_its_plan(tmp_path: Path) -> None:
     assert "passed: 2 of " in receipt.words(loaded)
     assert "not tried: " in receipt.words(loaded)
     assert 0 < loaded.fields["coverage"]["cellsTried"] <= 2 < loaded.fields["coverage"]["cells"]
-    assert "missing: 31 of 32 kinds of faults were left out" in result.stdout
+    assert f"missing: {len(FAULTS) - 1} of {len(FAULTS)} kinds of faults were left out" in result.stdout
 
 
 def test_a_report_that_cannot_be_written_is_refused_before_any_run(tmp_path: Path) -> None:
