@@ -49,12 +49,12 @@ def move_away(view: ClusterView, database: Database, node: str) -> tuple[str, ..
     the node."""
     pod = view.central_pod(node)
     if pod is not None and pod.phase == "Running" and not pod.reason:
-        command = in_pod(view, node, f"sh -c '{_aside(DIRECTORY_IN_POD, database)}'")
+        command = in_pod(view, node, f"sh -c '{lines.set_aside(DIRECTORY_IN_POD, database)}'")
         # a container whose server was kicked ends and starts again
         return (f"until {command}; do sleep 1; done" if not pod.ready else command,)
     if view.knows(Fact.DIRECTORY):
-        return _on_machine(view, database, node, _aside(word(view.directory), database))
-    return print_directory(view), *_on_machine(view, database, node, _aside("DIRECTORY", database))
+        return _on_machine(view, database, node, lines.set_aside(word(view.directory), database))
+    return print_directory(view), *_on_machine(view, database, node, lines.set_aside("DIRECTORY", database))
 
 
 def _on_machine(view: ClusterView, database: Database, node: str, command: str) -> tuple[str, str]:
@@ -68,11 +68,6 @@ def print_directory(view: ClusterView) -> str:
     """A command that prints where the databases are on the nodes."""
     path = '{.spec.template.spec.volumes[?(@.name=="host-config-ovn")].hostPath.path}'
     return f"kubectl get deployment {CENTRAL} {namespaced(view)} -o jsonpath='{path}'  # prints DIRECTORY"
-
-
-def _aside(directory: str, database: Database) -> str:
-    names = f"{database.file} {database.header}"
-    return f"cd {directory} && for f in {names}; do [ ! -e $f ] || mv $f $f.$(date +%s); done"
 
 
 def log(view: ClusterView, node: str) -> str:

@@ -46,8 +46,8 @@ ask() (
 
 # read_raft WHAT [IP...]: reads what `ask` prints. WHAT is trouble (why it is
 # not in order, but for the servers at these IPs), half (the same, while most of
-# the others answer), members, leader or at (the servers that any member lists
-# at the IP)
+# the others answer), voter (the same, and these IPs may have old ids), members,
+# leader or at (the servers that any member lists at the IP)
 read_raft() (
   what=$1
   shift
@@ -105,7 +105,8 @@ read_raft() (
       for (i = 1; i <= total; i++) {
         one = hosts[i]
         it = "the server at " one
-        if (seen[one]++) bad("two servers are configured at " one)
+        if (seen[one]++ && (what == "voter") * index(spared, " " one " ") == 0)
+          bad("two servers are configured at " one)
         if (index(spared, " " one " ")) continue
         rest++
         if (what == "half" && member[one] == 0) { silent++; continue }
@@ -122,7 +123,7 @@ read_raft() (
         }
       }
       if (silent * 2 >= rest && silent) bad("most servers do not take part")
-      if ((what == "trouble" || what == "half") && trouble != "") print trouble
+      if (what ~ /^(trouble|half|voter)$/ && trouble != "") print trouble
       if (what == "leader" && boss != "") print node[boss]
       for (one in count) if (index(spared, " " one " ") == 0) told += count[one]
       if (what == "at" && told == 0) {
@@ -410,6 +411,7 @@ no_voter() (
       { echo "it is no member of $db"; exit; }
   done
   shift
+  asked=voter
   trouble "$@"
 )
 wait_back() { until_so 60 "$1" no_voter "$1" || say '  it is not back'; }
@@ -497,7 +499,10 @@ clear_files() (
     [ -z "$server" ] || fail "$2 is still a member of $db"
   done
   person "On $1, type:  if [ \"\$(ip addr show to $2)\" ]; \
-then rm -rf $directory; else echo wrong node; fi"
+then cd $directory && \
+for f in ovnnb_db.db ovnnb_db.hdr ovnsb_db.db ovnsb_db.hdr; \
+do [ ! -e \$f ] || mv \$f \$f.aside-\$(date +%s); done; \
+else echo wrong node; fi"
 )
 
 # Who connects to ovn-central: pods on live nodes that are not Ready, or that

@@ -31,6 +31,12 @@ def on_node(node: str, address: str, command: str) -> str:
     return f"{only_on(address, command)}  # on {clean(node)}"
 
 
+def set_aside(directory: str, *databases: Database) -> str:
+    """What renames the files and saved raft headers of ``databases`` in ``directory``, as far as they are there."""
+    names = " ".join(name for database in databases for name in (database.file, database.header))
+    return f"cd {directory} && for f in {names}; do [ ! -e $f ] || mv $f $f.aside-$(date +%s); done"
+
+
 def pod_on(view: ClusterView, node: str) -> str:
     """The name of ovn-central's pod on ``node``."""
     pod = view.central_pod(node)

@@ -35,7 +35,8 @@ def member_in(view: ClusterView, host: str) -> list[str]:
 
 @dataclass(frozen=True)
 class ClearFiles(Step):
-    """Remove the databases *and* the saved raft headers of a node that is no member of either database any more.
+    """Rename the databases *and* the saved raft headers of a node that is no member of either database any more.
+    Nothing is deleted: where the commands are typed, nobody compares these files with the leader's.
 
     A node that does not answer gets two minutes, for it may be booting; then it is left alone, and the step's reply
     says that its files must go before it is labelled again.
@@ -45,23 +46,20 @@ class ClearFiles(Step):
     address: str
     directory: str
     heading = "clear the files on {0.node}"
-    undone = "none: the files are gone (a removed server's files are of no use to raft)"
-    done = "{0.directory} on {0.node} is gone"
+    undone = "none is needed: a removed server's files are of no use to raft, and stay as *.aside-TIME"
+    done = "the databases' files on {0.node} have other names"
     on_node = True
     call = "clear_files {0.node} {0.address}"
     reads = ("raft of {0.address}",)
     writes = ("files {0.node}",)
     changed = "FILES-OTHER"
 
-    def done_when(self, view: ClusterView) -> str:
-        known = view.knows(Fact.DIRECTORY)
-        return super().done_when(view) if known else f"the databases' directory on {self.node} is gone"
-
     def commands(self, view: ClusterView) -> tuple[str, ...]:
         if view.knows(Fact.DIRECTORY):
-            return (lines.on_node(self.node, self.address, f"rm -rf {word(self.directory)}"),)
-        path = '{.spec.template.spec.volumes[?(@.name=="host-config-ovn")].hostPath.path}{"\\n"}'
-        look = f"kubectl get deployment {CENTRAL} -n {word(view.namespace)} -o jsonpath='rm -rf {path}'"
+            return (lines.on_node(self.node, self.address, lines.set_aside(word(self.directory), *DATABASES)),)
+        path = '{.spec.template.spec.volumes[?(@.name=="host-config-ovn")].hostPath.path}'
+        printed = lines.set_aside(path, *DATABASES) + '{"\\n"}'
+        look = f"kubectl get deployment {CENTRAL} -n {word(view.namespace)} -o jsonpath='{printed}'"
         return (f"{look}  # until what it prints is typed on {clean(self.node)}",)
 
     def idle(self, view: ClusterView, files: Callable[[str], NodeFiles]) -> bool:

@@ -119,11 +119,13 @@ class AwaitReturn(Step):
 @dataclass(frozen=True)
 class RemoveStale(Step):
     """Kick the servers at ``address`` that do not run there any more, or that run with a file which is of no use, by
-    their full ids and one after the other. The one that runs well stays."""
+    their full ids and one after the other. The one that runs well stays. Members at the addresses ``down`` may be in
+    any state, as long as a majority is left."""
 
     database: Database
     node: str
     address: str
+    down: tuple[str, ...] = later(())
     deadline: ClassVar[float] = 120.0
     repeatable: ClassVar[bool] = True
     heading = "remove the old {0.database} server of {0.node}"
@@ -147,7 +149,7 @@ class RemoveStale(Step):
 
     def blocked(self, view: ClusterView) -> Problem | None:
         doubled = tuple(health.doubled_hosts(view, self.database))  # their own dead ids are no reason to keep these
-        problem = others_in_order(view, self.database, self.address, doubled)
+        problem = others_in_order(view, self.database, self.address, (*doubled, *self.down))
         return problem or keeps_majority(view, self.database, stale_entries(view, self.database, self.address))
 
     def act(self, executor: Executor, view: ClusterView) -> Reply | None:
@@ -226,12 +228,11 @@ class SetAside(Step):
         return self.database.file, self.database.header
 
     def commands(self, view: ClusterView) -> tuple[str, ...]:
-        script = f"for f in {' '.join(self.names)}; do [ ! -e $f ] || mv $f $f.aside-$(date +%s); done"
         pod = view.central_pod(self.node)
         if pod is not None and pod.phase == "Running" and pod.ready:
-            return (lines.in_pod(view, pod.name, f"sh -c 'cd /etc/ovn && {script}'"),)
+            return (lines.in_pod(view, pod.name, f"sh -c '{lines.set_aside('/etc/ovn', self.database)}'"),)
         directory = word(self.directory) if view.knows(Fact.DIRECTORY) else lines.placeholder("DIRECTORY")
-        return (lines.on_node(self.node, self.address, f"cd {directory} && {script}"),)
+        return (lines.on_node(self.node, self.address, lines.set_aside(directory, self.database)),)
 
     def satisfied(self, view: ClusterView) -> bool:
         return runs_well(view, self.database, self.address) is not None
@@ -330,7 +331,7 @@ class AwaitVoter(Step):
         pod = view.central_pod(self.node)
         if pod is None or not pod.ready:
             return f"the pod on {self.node} is not Ready yet"
-        return next(iter(health.all_problems(view, ignore=self.down)), None)
+        return next(iter(health.all_problems(view, ignore=self.down, ghosts=self.down)), None)
 
     def impact(self, forecast: Forecast) -> Impact:
         after = forecast.added(self.address)

@@ -11,7 +11,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import ClassVar
 
-from harness.cluster import CENTRAL, ClusterView, Fact, NodeFiles
+from harness.cluster import CENTRAL, ClusterView, NodeFiles
 from harness.cluster.chassis import found_by
 from harness.cluster.forecast import Forecast, Impact
 from harness.executor import Capability, Executor, NodeCommands, Reply
@@ -87,16 +87,15 @@ class StopMachine(Step):
     directory: str
     deadline: ClassVar[float] = BY_A_PERSON
     heading = "stop and clean {0.node}"
-    done = "{0.node} is NotReady, and nothing of Kube-OVN is left on it"
+    done = "{0.node} is NotReady, and nothing of Kube-OVN is left on it but the renamed databases"
     on_node = True
 
     def commands(self, view: ClusterView) -> tuple[str, ...]:
-        directory = word(self.directory) if view.knows(Fact.DIRECTORY) else lines.placeholder("DIRECTORY")
         crictl = lines.on_node(self.node, self.address, "crictl rm -f $(crictl ps -q --name openvswitch)")
         return (
             lines.on_node(self.node, self.address, "systemctl stop kubelet"),
             f"{crictl}; with Docker: systemctl stop docker",
-            lines.on_node(self.node, self.address, f"rm -rf {' '.join(LEFT_BEHIND)} {directory}"),
+            lines.on_node(self.node, self.address, f"rm -rf {' '.join(LEFT_BEHIND)}"),
         )
 
     def undo(self, view: ClusterView) -> str:

@@ -32,9 +32,8 @@ class OnTheNode:
     def run(self, line: str) -> None:
         if "\x1b" in line:  # the shell's echo of what was pasted
             return
-        database = next((database for database in DATABASES if database.file in line), None)
-        if database is None:
-            assert "; then rm -rf " in line
+        database, *both = (database for database in DATABASES if database.file in line)
+        if both:
             reply = self._lab.remove_directory(self._node)
         elif "create-cluster" in line:
             reply = self._lab.found_cluster(database, self._node)

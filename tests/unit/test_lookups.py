@@ -56,13 +56,19 @@ def test_a_label_that_is_known_is_named() -> None:
     assert lines_of(view, Label) == [f"kubectl label node {D} kube-ovn/role=master"]
 
 
+RENAMED = (
+    "cd {} && for f in ovnnb_db.db ovnnb_db.hdr ovnsb_db.db ovnsb_db.hdr; "
+    "do [ ! -e $f ] || mv $f $f.aside-$(date +%s); done"
+)
+
+
 def test_no_directory_is_removed_by_guess() -> None:
     lines = lines_of(untold(Fact.DIRECTORY), ClearFiles)
     assert [line.partition("  # ")[2] for line in lines] == [
         f"until what it prints is typed on {node}" for node in (D, C)
     ]
     assert not any("/etc/origin" in line or line.startswith("rm") for line in lines)
-    assert lines_of(untold(Fact.LABEL), ClearFiles)[0] == on_node(D, "172.18.0.6", "rm -rf /etc/origin/ovn")
+    assert lines_of(untold(Fact.LABEL), ClearFiles)[0] == on_node(D, "172.18.0.6", RENAMED.format("/etc/origin/ovn"))
 
 
 def test_a_runbook_with_lookups_is_read_back() -> None:
@@ -117,7 +123,7 @@ def test_kubectl_finds_label_and_directory_in_either_kind_of_deployment(
     assert printed(f"go-template={PLACING}").split() == [label]
     (line, _) = lines_of(untold(Fact.DIRECTORY), ClearFiles)
     form = line.partition(" -o ")[2].partition("  # ")[0].strip("'").removeprefix("jsonpath='")
-    assert printed(f"jsonpath={form}") == "rm -rf /var/lib/ovn\n"
+    assert printed(f"jsonpath={form}") == RENAMED.format("/var/lib/ovn") + "\n"
 
 
 def test_where_the_plugin_does_not_look_its_commands_are_written_out() -> None:

@@ -16,7 +16,7 @@ import pytest
 from rich.console import Console
 from support_views import Cluster, healthy, names_of, page_cluster
 
-from harness.cluster import ClusterView, Database, NodeFiles
+from harness.cluster import DATABASES, ClusterView, Database, NodeFiles
 from harness.commands.control import Conditions, RunControl
 from harness.errors import BadInput, ExitCode, Refused
 from harness.procedures import documented, guarded
@@ -39,6 +39,7 @@ from harness.runner import Progress
 from harness.steps import ClearFiles, Kick, Remove, Step
 from harness.steps.base import REGISTRY
 from harness.steps.by_hand import KickSilent
+from harness.steps.lines import set_aside
 from harness.util.shell import clean, only_on
 
 A, B, C, D, E = names_of(5)
@@ -257,7 +258,8 @@ def test_files_are_removed_where_they_are() -> None:
     plan, view = made("guarded remove")
     index = next(i for i, step in enumerate(plan.steps) if isinstance(step, ClearFiles))
     (typed,) = typed_steps(plan.steps, view)[index]
-    assert (typed.command, typed.by_hand) == (only_on(plan.target.address, "rm -rf /etc/origin/ovn"), f"on {A}")
+    renamed = set_aside("/etc/origin/ovn", *DATABASES)
+    assert (typed.command, typed.by_hand) == (only_on(plan.target.address, renamed), f"on {A}")
 
 
 # -- runbooks ---------------------------------------------------------------------------------------------------------
