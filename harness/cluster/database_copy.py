@@ -96,7 +96,7 @@ def _of_server(database: Database, status: MemberStatus) -> DatabaseCopy:
 
 def ahead(view: ClusterView, database: Database, copies: Iterable[DatabaseCopy]) -> tuple[DatabaseCopy, ...]:
     """The copies of servers, running or not, that may have rows which the leader's cluster lacks: nobody may set them
-    aside before somebody has said which cluster counts. () without a leader.
+    aside before somebody has said which cluster counts. The best one is first; () without a leader.
 
     A copy of the same cluster goes further where the leader has lost its disk and joined again with its old id. A copy
     of another cluster counts, unless that was made anew from one that goes as far. What a server has founded with an
@@ -112,7 +112,17 @@ def ahead(view: ClusterView, database: Database, copies: Iterable[DatabaseCopy])
     rest = [copy for copy in copies if copy.members and not copy.is_kept and copy.node not in following]
     same = [copy for copy in rest if copy.cluster_id == led and copy.commit > end]
     other = [copy for copy in rest if copy.cluster_id != led and not was_replaced(copy, copies)]
-    return (*same, *(copy for copy in other if len(copy.members) > 1 or copy.index > end))
+    return furthest_first([*same, *(copy for copy in other if len(copy.members) > 1 or copy.index > end)])
+
+
+def furthest_first(copies: list[DatabaseCopy]) -> tuple[DatabaseCopy, ...]:
+    """Clusters of several members before those that an empty disk has founded; in a cluster, the best copy first."""
+
+    def rank(copy: DatabaseCopy) -> tuple[bool, int, int]:
+        covered = sum(copy.covers(other) for other in copies if other.cluster_id == copy.cluster_id)
+        return any(len(one.members) > 1 for one in copies if one.cluster_id == copy.cluster_id), covered, copy.index
+
+    return tuple(sorted(copies, key=rank, reverse=True))
 
 
 def was_replaced(copy: DatabaseCopy, copies: Iterable[DatabaseCopy]) -> bool:

@@ -59,7 +59,7 @@ def why(view: ClusterView, database: Database) -> Leaderless | None:
 
 def is_untold(view: ClusterView, database: Database) -> bool:
     """Whether a text tells of the other database or of the pods alone. Where there are no pods, nobody can be asked."""
-    told = bool(view.reports) or pods_are_listed(view)
+    told = bool(view.reports) or (bool(view.unknown) and pods_are_listed(view))
     return told and not any(report.database is database for report in view.reports)
 
 

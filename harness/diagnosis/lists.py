@@ -8,9 +8,9 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 
-from harness.cluster import CENTRAL, ClusterView, Fact, health, placement
+from harness.cluster import CENTRAL, DATABASES, ClusterView, Fact, health, placement
 from harness.cluster.addresses import split_list
-from harness.steps import DeletePod, Label, ResumeRollout, Scale, SetEnv, Step, Unlabel
+from harness.steps import DeletePod, Label, ResumeRollout, Scale, SetEnv, Step, StopCentral, Unlabel
 
 
 def wanted(view: ClusterView) -> tuple[str, ...]:
@@ -51,6 +51,11 @@ def changes(view: ClusterView) -> Iterator[tuple[Step, frozenset[str]]]:
         yield SetEnv("Deployment", CENTRAL, "NODE_IPS", wanted(view)), differ
     if central.paused:
         yield ResumeRollout(CENTRAL), frozenset()
+    # A pod ends at once if its NODE_IPS lacks its own address, and no rollout replaces it while no pod is Ready.
+    given_to = {pod.address: split_list(pod.env.get("NODE_IPS", "")) for pod in view.pods_of(CENTRAL) if pod.active}
+    stuck = frozenset(host for host in hosts if given_to.get(host) and host not in given_to[host])
+    if stuck and all(view.leader(database) is None for database in DATABASES):
+        yield from ((StopCentral((), ()), stuck), (Scale(CENTRAL, len(hosts)), stuck))
     for client in view.workloads if view.knows(Fact.CLIENTS) else ():
         given = split_list(client.env.get("OVN_DB_IPS", ""))
         if given and (differ := hosts.symmetric_difference(given)) and not has_moved:

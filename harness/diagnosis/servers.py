@@ -52,7 +52,7 @@ class Server:
             return False
         if self.is_lost(view) or (self.heard_ms or 0) >= GONE_MS:
             return True
-        without_pod = self.pod is None and pods_are_listed(view)
+        without_pod = pods_are_listed(view) if self.pod is None else not self.pod.ready and bool(self.pod.reason)
         return self.report is not None or without_pod or (self.node is not None and not self.node.ready)
 
     def is_lost(self, view: ClusterView) -> bool:

@@ -11,10 +11,15 @@ from harness.procedures import lookup
 from harness.steps import Label, Scale, SetEnv, lines
 from harness.util.shell import clean, only_on, word
 
+LOOKS = "--backend kube looks, and asks before it changes anything"
+"""Follows a command of ``apply``, where files can only be read by a pod that is made for it."""
 
-def no_copy(view: ClusterView, missing: Sequence[Database], gone: tuple[str, ...], look: Look) -> BadInput:
+
+def no_copy(
+    view: ClusterView, missing: Sequence[Database], gone: tuple[str, ...], look: Look, typed: str = "recover"
+) -> BadInput:
     """``missing`` are the databases without a copy, ``gone`` are the nodes or addresses that the operator calls lost
-    for good."""
+    for good, ``typed`` is the verb with its options."""
     which = _and(missing)
     left = f"no copy of {which} is left on any node that can be reached"
     if kept := _put_back(view, look):
@@ -22,7 +27,7 @@ def no_copy(view: ClusterView, missing: Sequence[Database], gone: tuple[str, ...
     here = [node for node in places(view) if node.ready]
     unseen = [node for node in here if _names(look, node) is None]
     if waiting := [node.name for node in unseen if not {node.name, node.address}.intersection(gone)]:
-        return _not_seen(view, missing, waiting)
+        return _not_seen(view, missing, waiting, typed)
     if unseen:
         named = " ".join(f"--gone {name}" for name in gone if name in {n for o in unseen for n in (o.name, o.address)})
         seen = f"{named}: {_and(node.name for node in unseen)} can be reached, and nobody else has a copy of {which}"
@@ -61,14 +66,14 @@ def _names(look: Look, node: Node) -> tuple[str, ...] | None:
     return files.names if files is not None else None
 
 
-def _not_seen(view: ClusterView, missing: Sequence[Database], nodes: Sequence[str]) -> BadInput:
+def _not_seen(view: ClusterView, missing: Sequence[Database], nodes: Sequence[str], typed: str) -> BadInput:
     """The question what the copies are on nodes where nobody has looked, and whose servers have not answered."""
     pods = [pod for name in nodes if (pod := view.central_pod(name)) is not None and pod.phase == "Running"]
-    if not pods:
+    if not (pods and view.unknown):  # only a text can be added to
         return BadInput(
             f"nobody has looked at the databases' files on {_and(nodes)}",
             why="where ovn-central does not run, a look takes a pod there, and a plan makes none",
-            todo="ovnswap apply recover --backend kube looks, and asks before it changes anything",
+            todo=f"ovnswap apply {typed} {LOOKS}",
         )
     asked = [
         f"until {lines.status(view, pod.name, database)}; do sleep 2; done" for database in missing for pod in pods
@@ -121,8 +126,7 @@ def _anew(view: ClusterView, missing: Sequence[Database], here: Sequence[Node]) 
     if not here:
         label = Label(lines.placeholder("NODE"), *view.label).commands(view)[0]
         return f"{label} for each node that is to run {CENTRAL}, and the same again"
-    names = " ".join(name for database in missing for name in (database.file, database.header))
-    aside = f"cd {_directory(view)} && for f in {names}; do [ ! -e $f ] || mv $f $f.aside-$(date +%s); done"
+    aside = lines.set_aside(_directory(view), *missing)
     hosts = tuple(node.address for node in here)
     return "; ".join(
         (

@@ -10,20 +10,21 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 
 from harness import steps
-from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, DatabaseCopy, MemberStatus, Node, health
+from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, DatabaseCopy, Fact, MemberStatus, Node, health
 from harness.cluster.addresses import host_of, is_ip, split_list
 from harness.cluster.database_copy import (
     LAST_COPY,
     Look,
     ahead,
     all_copies,
+    furthest_first,
     how_far,
     keeping,
     look_around,
     places,
     was_replaced,
 )
-from harness.cluster.preflight import INTEGRITY_CHECK_RELEASES, OK, REFUSED, Check
+from harness.cluster.preflight import INTEGRITY_CHECK_RELEASES, OK, REFUSED, WARN, Check
 from harness.cluster.quorum import majority
 from harness.diagnosis.base import Files
 from harness.diagnosis.conditions import tls
@@ -31,10 +32,11 @@ from harness.diagnosis.servers import ago
 from harness.errors import BadInput, NothingToDo
 from harness.procedures import lookup
 from harness.procedures.guarded import restartable_pods, tell_clients
-from harness.procedures.no_copy import in_container, no_copy
+from harness.procedures.no_copy import LOOKS, in_container, no_copy
 from harness.procedures.plan import Plan
 from harness.steps import Step
 from harness.steps.repair import stale_entries
+from harness.util.shell import word
 
 FIRST_ENTRIES = 3
 """The last entry of a new cluster that nobody has written to: one for its content, and one for each of two leaders,
@@ -95,10 +97,11 @@ def recover(view: ClusterView, gone: tuple[str, ...], copy: str, look: Look) -> 
             f"--gone {unknown[0]}: there is no such node",
             todo=f"choose from {known}, or give the address if its Node object was deleted",
         )
+    asked = "".join(["recover", *(f" --gone {word(name)}" for name in gone), f" --copy {word(copy)}" * bool(copy)])
     losses = {database: _loss(view, database, copies, copy) for database in DATABASES if database not in led}
     missing = [database for database, loss in losses.items() if loss is None]
     if missing:
-        raise no_copy(view, missing, gone, files.get)
+        raise no_copy(view, missing, gone, files.get, asked)
     found = [loss for loss in losses.values() if loss is not None]
     lost = [loss for loss in found if loss.is_lost]
     if not lost:
@@ -106,7 +109,8 @@ def recover(view: ClusterView, gone: tuple[str, ...], copy: str, look: Look) -> 
     if _is_stopped(view):  # what was stopped is started again, whether it is lost or not
         lost = found
     chosen = _chosen(view, lost, copy)
-    return _plan(view, lost, chosen, tuple(gone), _away(view, [loss for loss in lost if loss.is_lost], gone, files))
+    away = _away(view, [loss for loss in lost if loss.is_lost], gone, files)
+    return _plan(view, lost, chosen, tuple(gone), away, asked)
 
 
 def _waiting_for_a_lone_leader(view: ClusterView, database: Database) -> Plan | None:
@@ -149,7 +153,8 @@ def _which_counts(view: ClusterView, further: Further) -> BadInput:
     return BadInput(
         f"{' and '.join(map(str, further))}: {names} may have rows that the cluster of {leader} lacks",
         why=f"{how_far(held)}; what clients have written since {leader} leads is in its cluster alone",
-        todo=f"build it anew from the data on {held[0].node}: --copy {held[0].node}; or keep what {leader} has: {keep}",
+        todo=f"build it anew from the data on {held[0].node}: --copy {held[0].node}; "
+        f"or give that up, and keep what {leader} has: {keep}",
     )
 
 
@@ -163,7 +168,7 @@ def _loss(view: ClusterView, database: Database, copies: Iterable[DatabaseCopy],
     held = [one for one in held if not one.is_kept or not any(other.covers(one) for other in files)]
     if not held:
         return None
-    held.sort(key=lambda one: sum(map(one.covers, held)), reverse=True)
+    held = list(furthest_first(held))
     listed = dict(held[0].members)
     same = tuple(one for one in held if one.server_id in listed)
     have = {one.server_id: view.name_at(listed[one.server_id]) == one.node for one in same if not one.is_kept}
@@ -292,7 +297,10 @@ def _started_again(view: ClusterView, found: list[Loss]) -> Plan:
     )
 
 
-def _plan(view: ClusterView, lost: list[Loss], chosen: Node, gone: tuple[str, ...], away: tuple[str, ...]) -> Plan:
+def _plan(
+    view: ClusterView, lost: list[Loss], chosen: Node, gone: tuple[str, ...], away: tuple[str, ...], asked: str
+) -> Plan:
+    """``asked`` is the command's verb with its options."""
     databases = tuple(loss.database for loss in lost)
     names = tuple(database.value for database in databases)
     missing = {host for loss in lost for _, host in loss.missing}
@@ -312,7 +320,9 @@ def _plan(view: ClusterView, lost: list[Loss], chosen: Node, gone: tuple[str, ..
     typed.append(steps.SetEnv("Deployment", CENTRAL, "NODE_IPS", after))
     for loss in lost:
         own = loss.on(chosen.name)
-        if loss.is_lost and own is not None and (len(own.members) > 1 or own.is_kept):  # one member starts by itself
+        if own is None or not loss.is_lost:
+            continue
+        if own.is_kept or [host for _, host in own.members] != [chosen.address]:  # a sole member starts by itself
             source = own.name if own.is_kept else ""
             typed.append(steps.FoundCluster(loss.database, chosen.name, chosen.address, view.directory, source))
     for loss in lost:
@@ -330,7 +340,7 @@ def _plan(view: ClusterView, lost: list[Loss], chosen: Node, gone: tuple[str, ..
     which = " and ".join(names)
     joins = "; then the others join it" + " one by one" * (len(others) > 1) if others else ""
     order = f"{which} from the copy on {chosen.name}, which starts alone{joins}"
-    checks = _checks(view, lost, away, after)
+    checks = (*_checks(view, lost, away, after, asked), *_passed_over(lost, chosen))
     return Plan(
         "guarded", "recover", None, lookup.target(chosen), tuple(typed), order, _notes(view, lost, chosen), checks
     )
@@ -354,7 +364,9 @@ def _started(view: ClusterView, node: Node, replicas: int) -> list[Step]:
     return [label, steps.Scale(CENTRAL, replicas), steps.AwaitVoter(node.name, node.address)]
 
 
-def _checks(view: ClusterView, lost: list[Loss], away: tuple[str, ...], after: tuple[str, ...]) -> tuple[Check, ...]:
+def _checks(
+    view: ClusterView, lost: list[Loss], away: tuple[str, ...], after: tuple[str, ...], typed: str
+) -> tuple[Check, ...]:
     checks = []
     for loss in lost:
         seen = f"{loss.database}: {loss.left} of {len(loss.best.members)} copies left, {loss.needed} needed"
@@ -365,7 +377,10 @@ def _checks(view: ClusterView, lost: list[Loss], away: tuple[str, ...], after: t
         said = " ".join(f"--gone {name}" for name in names)
         seen = f"{' and '.join(names)} may come back with {'its copy' if len(names) == 1 else 'their copies'}"
         why = "a member that comes back with its disk mends everything, and nothing is lost"
-        todo = f"start them, and look again; if their disks are lost for good: {said}"
+        todo = f"start {' and '.join(names)} again; "
+        if unseen := " and ".join(view.name_at(host) for host in away if _runs(view, host) and view.knows(Fact.NODES)):
+            todo = f"nobody has looked at the databases' files on {unseen}: ovnswap apply {typed} {LOOKS}; or, "
+        todo += f"if {'it is' if len(names) == 1 else 'they are'} gone for good: ovnswap plan {typed} {said}"
         checks.append(Check("AWAY", REFUSED, seen, why, todo, hosts=away))
     release = view.versions.kube_ovn
     if release in INTEGRITY_CHECK_RELEASES and len(after) > 1:
@@ -373,6 +388,16 @@ def _checks(view: ClusterView, lost: list[Loss], away: tuple[str, ...], after: t
         checks.append(Check("VERSION", REFUSED, seen, "it would delete the last copy", "upgrade Kube-OVN first"))
     checks += [*tls.OFF.found(view), *(tls.SWITCHED.found(view) if len(after) > 1 else ())]
     return tuple(checks)
+
+
+def _passed_over(lost: list[Loss], chosen: Node) -> Iterator[Check]:
+    """A warning for each database of which the operator has named another copy than the best one."""
+    for loss in lost:
+        own = loss.on(chosen.name)
+        if own is not None and loss.best.covers(own) and not own.covers(loss.best):
+            seen = f"{loss.database}: the copy on {loss.best.node} goes further than that on {chosen.name}"
+            why = f"{how_far((loss.best, own))}; the rows of its last entries would be lost"
+            yield Check("LAST-COPY", WARN, seen, why, f"take that one: --copy {loss.best.node}")
 
 
 def _notes(view: ClusterView, lost: list[Loss], chosen: Node) -> tuple[str, ...]:

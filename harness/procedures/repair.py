@@ -6,19 +6,39 @@ the others. Kube-OVN's page "OVN DB backup and recovery" (partial nodes failure)
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from dataclasses import dataclass, replace
 
 from harness import diagnosis
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Fact, Node, health, placement
-from harness.cluster.database_copy import Look, look_around
-from harness.cluster.preflight import OK, REFUSED, Check
+from harness.cluster.database_copy import Look, all_copies, look_around
+from harness.cluster.preflight import OK, REFUSED, WARN, Check
+from harness.cluster.quorum import majority
 from harness.diagnosis import plan_checks
+from harness.diagnosis.base import Files
 from harness.diagnosis.conditions import outside, tls
 from harness.errors import BadInput, NothingToDo
 from harness.procedures import lookup
 from harness.procedures.plan import Plan
-from harness.procedures.plan_diagnosis import lost_majority
-from harness.steps import AwaitReturn, AwaitVoter, Backup, RemoveStale, RestartPod, ScaleMonitor, SetAside, Step
+from harness.procedures.plan_diagnosis import MENDED, lost_majority
+from harness.steps import (
+    AwaitInOrder,
+    AwaitReturn,
+    AwaitVoter,
+    Backup,
+    DeletePod,
+    Label,
+    RemoveStale,
+    RestartPod,
+    Scale,
+    ScaleMonitor,
+    SetAside,
+    SetEnv,
+    SetOldAside,
+    Step,
+    StopCentral,
+    Unlabel,
+)
 from harness.steps.base import MONITOR
 from harness.steps.clients import may_run
 from harness.steps.repair import keeps_majority, runs_well, stale_entries
@@ -45,8 +65,13 @@ def ills(view: ClusterView, node: Node) -> Ills:
     return Ills(anew, ghosts)
 
 
-def repair(view: ClusterView, name: str, look: Look = lambda _node: None) -> Plan:
-    """Raises :class:`NothingToDo` if both servers on ``name`` are well, :class:`BadInput` if it has no part in
+def repair(
+    view: ClusterView, name: str, look: Look = lambda _node: None, *, mend: bool = False, accept_stall: bool = False
+) -> Plan:
+    """``mend``: other members may be out of order, too, as long as each step leaves a majority.
+    ``accept_stall``: ovn-central may be stopped, where the other database has no majority without this node.
+
+    Raises :class:`NothingToDo` if both servers on ``name`` are well, :class:`BadInput` if it has no part in
     ovn-central."""
     node = lookup.node(view, name)
     found = ills(view, node)
@@ -59,31 +84,80 @@ def repair(view: ClusterView, name: str, look: Look = lambda _node: None) -> Pla
     if led and not found.all:
         todo = "ovnswap status shows what is wrong, and where"
         raise NothingToDo(f"both servers on {name} are members and follow their leaders", todo=todo)
-    is_outside = node not in view.labelled() or (view.knows(Fact.NODE_IPS) and node.address not in view.node_ips)
+    is_outside = node.address not in view.node_ips if view.knows(Fact.NODE_IPS) else node not in view.labelled()
     if is_outside and not lookup.is_member(view, node):
         raise BadInput(f"node {name} ({node.address}) is no ovn-central member", todo=f"ovnswap plan add {name}")
-    steps: list[Step] = []
-    members = tuple(database for database in found.all if stale_entries(view, database, node.address))
-    foreign = tuple(database for database in found.anew if _other_cluster(view, database, node))
+    files = look_around(view, look, node.name)
+    # Kicking a dead id is right whoever else has one.
+    others = {host for db in DATABASES for host in health.doubled_hosts(view, db)} if not found.anew else set()
+    if mend:
+        wrong = [*plan_checks.raft(view), *(one.check for one in diagnosis.forbidding(view, (), files))]
+        others |= {host for check in wrong if check.verdict == REFUSED for host in check.hosts}
+    down = tuple(sorted(others - {node.address}))
+    stalled = tuple(db for db in DATABASES if accept_stall and found.anew and _stalls(view, db, node, found))
+    checks = [
+        Check("Q-ROLL", WARN, f"{database} has no majority without {name}", "writes wait while ovn-central restarts")
+        for database in stalled
+    ]
+    if mend and down:
+        stays = f"{', '.join(map(view.name_at, down))} stays out of order"
+        checks.append(Check(MENDED, WARN, stays, "fewer servers may fail meanwhile", "afterwards: ovnswap status"))
+    steps, notes = tuple(_steps(view, node, found, down, stalled, files)), _notes(view, node, found, files)
+    plan = Plan("guarded", "repair", None, lookup.target(node), steps, _order(node, found), notes)
+    checks += [check for check in _checks(view, node, found, plan, files, down) if not _is_stall(check, stalled)]
+    if not stalled and all(check.verdict != REFUSED for check in checks):
+        checks += lost_majority(plan.forecast(view))
+    return replace(plan, checks=tuple(checks))
+
+
+def _stalls(view: ClusterView, database: Database, node: Node, found: Ills) -> bool:
+    """Whether ``database``, which needs no repair, has a majority with the server on ``node`` and none without."""
+    members = health.member_hosts(view, database)
+    others = health.running_hosts(view, database).intersection(members) - {node.address}
+    return database not in found.all and node.address in members and len(others) + 1 == majority(len(members))
+
+
+def _is_stall(check: Check, stalled: tuple[Database, ...]) -> bool:
+    """Whether ``check`` says no more than that one of the ``stalled`` databases lacks its majority for now."""
+    about = check.id in ("LEADER", "majority-away", "leader-not-asked", "leader-alone")
+    return about and check.databases in [(database.value,) for database in stalled]
+
+
+def _steps(
+    view: ClusterView, node: Node, found: Ills, down: tuple[str, ...], stalled: tuple[Database, ...], files: Files
+) -> Iterator[Step]:
+    name, host, (key, value) = node.name, node.address, view.label
+    members = [database for database in found.all if stale_entries(view, database, host)]
+    foreign = [database for database in found.anew if _other_cluster(view, database, node)]
     damaged = _damaged(view, node)
-    stops = bool(damaged) and may_run(view)
-    if stops:
-        steps.append(ScaleMonitor(0))
+    monitor = view.workload(MONITOR)
+    if stops := bool(damaged) and may_run(view):
+        yield ScaleMonitor(0)
     if silent := tuple(db for db in found.anew if db in members and db not in (*foreign, *damaged)):
-        steps.append(AwaitReturn(node.name, node.address, _names(silent)))
-    steps += [Backup(database) for database in (DATABASES if led else found.all)]
-    steps += [Backup(database, node.name) for database in foreign]
-    steps += [RemoveStale(database, node.name, node.address) for database in members]
-    if found.anew:
-        steps += [SetAside(database, node.name, node.address, view.directory) for database in found.anew]
-        steps.append(RestartPod(node.name, node.address, _names(found.anew)))
-    steps.append(AwaitVoter(node.name, node.address))
+        yield AwaitReturn(name, host, _names(silent))
+    there = files[name].names if name in files else None
+    yield from (Backup(database, name) for database in foreign if there is None or database.file in there)
+    # Clients write to a second cluster, and two leaders that see each other end their pods (Kube-OVN from v1.14.21 on):
+    # so its server is stopped first, where the label is known and places nothing else.
+    is_own = view.knows(Fact.LABEL) and view.knows(Fact.LABELLED) and "," not in key and not placement.is_reserved(key)
+    if halts := bool(foreign) and is_own and not stalled:
+        yield from (Unlabel(name, key), DeletePod(name, host), AwaitInOrder((host, *down)))
+    yield from (Backup(db) for db in DATABASES if view.leader(db) is not None and db not in stalled)
+    yield from (RemoveStale(database, name, host, down) for database in members)
+    if stalled:  # without a leader in sight, the first of NODE_IPS founds a cluster where it has no file
+        hosts = (*(one for one in view.node_ips if one != host), host)
+        yield from (StopCentral((), ()), SetEnv("Deployment", CENTRAL, "NODE_IPS", hosts))
+    yield from ((SetOldAside if stalled else SetAside)(database, name, host, view.directory) for database in found.anew)
+    is_placed = node in view.labelled()
+    if halts or (not is_placed and {*found.anew} - {*members}):  # a server that was kicked needs no pod before
+        yield Label(name, key, value)
+    if stalled:
+        yield Scale(CENTRAL, len(hosts))
+    elif found.anew and not halts and (is_placed or view.central_pod(name) is not None):
+        yield RestartPod(name, host, _names(found.anew), down)
+    yield AwaitVoter(name, host, down)
     if stops:
-        steps.append(ScaleMonitor(monitor.replicas if monitor is not None and monitor.replicas else 1))
-    plan = Plan(
-        "guarded", "repair", None, lookup.target(node), tuple(steps), _order(node, found), _notes(view, found, foreign)
-    )
-    return _judged(view, node, found, plan, look)
+        yield ScaleMonitor(monitor.replicas if monitor is not None and monitor.replicas else 1)
 
 
 def _other_cluster(view: ClusterView, database: Database, node: Node) -> bool:
@@ -111,46 +185,55 @@ def _order(node: Node, found: Ills) -> str:
     return f"{names} on {node.name} {start} anew with a copy from the others; nothing else is touched"
 
 
-def _notes(view: ClusterView, found: Ills, foreign: tuple[Database, ...]) -> tuple[str, ...]:
-    if not found.anew:
-        return ()
-    names = " and ".join(map(str, foreign))
-    lost = (
-        f"its {names} is of another cluster: rows that clients have written there are in its backup and in the old "
-        "file, and nowhere else; afterwards restart kube-ovn-controller, which writes again what Kubernetes knows"
-    )
-    return (
-        *((lost,) if foreign else ()),
-        f"the old files stay in {view.directory} as *.aside-TIME: delete them when all is well",
-    )
+def _notes(view: ClusterView, node: Node, found: Ills, files: Files) -> tuple[str, ...]:
+    read = {copy.database: copy for copy in all_copies(view, files) if copy.node == node.name and not copy.is_kept}
+    notes = []
+    if foreign := [copy for db, copy in read.items() if db in found.anew and _other_cluster(view, db, node)]:
+        names = " and ".join(f"{copy.database} ({copy.index} entries)" for copy in foreign)
+        notes.append(
+            f"its {names} is of another cluster: rows that clients have written there are in its backup and in the old "
+            "file, and nowhere else; afterwards restart kube-ovn-controller, which writes again what Kubernetes knows"
+        )
+    kept = f"the old files stay in {view.directory} as *.aside-TIME"
+    is_seen = node.name in files and files[node.name].names is not None
+    unread = [db for db in found.anew if not (is_seen or db in read or stale_entries(view, db, node.address))]
+    if unread:
+        notes.append(
+            f"nobody has seen how far its copy of {' and '.join(map(str, unread))} goes, and it may have rows that the "
+            f"others lack: {kept}. Keep them; if rows are missing, fetch one: ovnswap plan restore FILE"
+        )
+    elif found.anew:
+        notes.append(f"{kept}: delete them when all is well")
+    return tuple(notes)
 
 
-def _judged(view: ClusterView, node: Node, found: Ills, plan: Plan, look: Look) -> Plan:
-    """``plan`` with its checks: the others must be in order, and able to do without this one for a while."""
-    own = {node.address}
-    if not found.anew:  # only dead ids are kicked, which is right whoever else has one
-        own |= {host for database in DATABASES for host in health.doubled_hosts(view, database)}
+def _checks(view: ClusterView, node: Node, found: Ills, plan: Plan, files: Files, down: tuple[str, ...]) -> list[Check]:
+    """The others must be in order, but for the hosts ``down``, and able to do without this one for a while."""
+    own = {node.address, *down}
     checks = [check for check in plan_checks.raft(view, ignore=own) if not own.issuperset(check.hosts or ("",))]
-    checks += [*_reachable(view, node), *_majority(view, node, found)]
+    checks += [*_reachable(view, node, plan), *_majority(view, node, found)]
     checks += plan_checks.version(view, kick_first=any(stale_entries(view, db, node.address) for db in found.all))
     checks += tls.SWITCHED.found(view) if found.anew else []
     known = {(check.id, check.seen) for check in checks}
-    others = diagnosis.forbidding(view, (node.address,), look_around(view, look, node.name))
+    others = diagnosis.forbidding(view, (node.address,), files)
     checks += [
         one.check
         for one in others
         if (one.check.id, one.check.seen) not in known
-        and (not own.issuperset(one.check.hosts or ("",)) or one.condition is outside.LAST)
+        and (
+            not own.issuperset(one.check.hosts or ("",))
+            or one.condition is outside.LAST
+            or (one.check.forbids_all and one.check.hosts != (node.address,))
+        )
     ]
-    made = replace(plan, checks=tuple(checks))
-    return made if made.refusals else replace(made, checks=(*checks, *lost_majority(made.forecast(view))))
+    return checks
 
 
-def _reachable(view: ClusterView, node: Node) -> list[Check]:
+def _reachable(view: ClusterView, node: Node, plan: Plan) -> list[Check]:
     if not lookup.has_object(view, node) or not node.ready:
         seen, why = f"node {node.name} is not Ready", "only a node that runs is repaired"
         return [Check("NODE", REFUSED, seen, why, hosts=(node.address,))]
-    if node not in view.labelled():
+    if node not in view.labelled() and not any(isinstance(step, Label) for step in plan.steps):
         seen, why = f"{node.name} has lost its label", "its pod would not come back"
         return [Check("NODE", REFUSED, seen, why, hosts=(node.address,))]
     if (closed := placement.closed(view, node)) is not None:

@@ -90,6 +90,7 @@ class Wanted:
             return cls(plan.procedure, plan.verb, backup.file, backup.database.value)
         spare = plan.new.node if plan.verb == "replace" and plan.new is not None else ""
         stall = any(isinstance(step, RollNextPod) and step.accept_stall for step in plan.steps)
+        stall |= plan.verb == "repair" and any(check.id == "Q-ROLL" for check in plan.checks)
         lots = (step.at_once for step in plan.steps if isinstance(step, RestartOutdated))
         gone = next((step.gone for step in plan.steps if isinstance(step, StopCentral)), ())
         out = any(isinstance(step, RemoveChassis) for step in plan.steps)
@@ -126,7 +127,7 @@ def _made(wanted: Wanted, view: ClusterView, look: Look) -> Plan:
     if wanted.verb == "restore":
         return restore(view, wanted.node, wanted.spare)
     if wanted.verb == "repair":
-        return repair(view, wanted.node, look)
+        return repair(view, wanted.node, look, mend=wanted.mend, accept_stall=wanted.accept_stall)
     newcomer = {"add": wanted.node, "readdress": wanted.node, "replace": wanted.spare}.get(wanted.verb, "")
     looked = look_around(view, look, newcomer)
     files = looked[newcomer].databases if newcomer in looked else None

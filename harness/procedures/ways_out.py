@@ -3,15 +3,17 @@ no advice ends in a refusal or leads in a circle."""
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
 
 from harness import diagnosis
 from harness.cluster import DATABASES, ClusterView, Node, NodeFiles, health, placement
 from harness.cluster.database_copy import places
-from harness.cluster.preflight import OK, REFUSED, Check
+from harness.cluster.preflight import REFUSED, Check
 from harness.diagnosis import kubectl, lists
 from harness.errors import OvnswapError
+from harness.procedures.no_copy import LOOKS
 from harness.procedures.plan import Plan
 from harness.procedures.wanted import Look, Wanted, make
 
@@ -26,8 +28,9 @@ DOES = {
 """What the plan for each verb does about what is wrong."""
 
 
-OPEN = ("AWAY", "MAJORITY")
-"""Checks of a recovery that say what is in its way, and not what else there is."""
+OPEN = ("AWAY", "MAJORITY", "LEFT", "Q-ROLL")
+"""Checks of plans that say what is in their way, and name nothing that was tried."""
+_ONLY_START = re.compile(r"start [^;]* again")
 
 
 def diagnose(
@@ -69,8 +72,10 @@ class WaysOut:
 
     def told(self, check: Check) -> Check:
         """``check`` with its way out, if it does not say by itself what only hands can do."""
-        if check.verdict == OK or (found := self._way(check, set())).todo:
-            return check if check.verdict == OK else replace(check, todo=found.todo, commands=found.commands)
+        if check.verdict != REFUSED and check.id != "DRIFT":
+            return check
+        if (found := self._way(check, set())).todo:
+            return replace(check, todo=found.todo, commands=found.commands)
         pods = {node.name: self._view.central_pod(node.name) for node in self._nodes(check)}
         stuck = tuple(kubectl.log(self._view, name) for name, pod in pods.items() if pod is None or not pod.ready)
         todo = "wait a minute, then look again" + "; if it stays, see why the pods do not run" * bool(stuck)
@@ -84,13 +89,17 @@ class WaysOut:
     def _way(self, check: Check, tried: set[Wanted]) -> Check:
         """``check`` with what can be done about it: lists that are set right, machines that are started, or a plan that
         is granted; without ``todo`` if there is nothing."""
-        if check.todo:
+        if check.id == "LAST-COPY":
+            return self._with_last_copy(check)
+        if check.todo and check.id != "PODS":
             return check
         nodes = self._nodes(check)
         dead = bool(check.hosts and nodes) and not any(node.ready for node in nodes)  # no list gives these their pods
         if not dead and (typed := lists.typed(self._view, check.hosts, begun=self._begun)):
             todo = f"set Kubernetes' lists to the members that raft has{self._meant(check)}"
             return replace(check, todo=todo, commands=typed)
+        if check.todo:
+            return check
         moved = "" if tried else self._moved()
         found, down = self._granted(check, tried), [node.name for node in self._nodes(check) if not node.ready]
         if moved:
@@ -100,6 +109,14 @@ class WaysOut:
         other = found.todo if not found.todo.startswith("start ") else ""
         gone = f"; if {'it is' if len(down) == 1 else 'they are'} gone for good, {other}" if other else ""
         return replace(found, todo=f"start {' and '.join(down)} again{gone}")
+
+    def _with_last_copy(self, check: Check) -> Check:
+        """The recovery that ``check`` names first is tried: members that are away may have a better copy."""
+        named = re.search(r"ovnswap plan recover --copy (\S+?)[.;]? ", check.todo)
+        made = self._plan(Wanted("guarded", "recover", named[1])) if named else None
+        if isinstance(made, Plan) and made.refusals and made.refusals[0].id == "AWAY":
+            return replace(check, todo=f"{check.todo.partition('. ')[0]}; {made.refusals[0].todo}")
+        return check
 
     def _meant(self, check: Check) -> str:
         """The plan for somebody who has changed the list on purpose."""
@@ -122,7 +139,7 @@ class WaysOut:
     def _granted(self, check: Check, tried: set[Wanted]) -> Check:
         """The same for plans alone: one that is granted, or else the way out of what keeps the others from it."""
         refused: list[Check] = []
-        for wanted in self._candidates(check):
+        for wanted in list(self._candidates(check, tried)):
             if wanted in tried:
                 continue
             tried.add(wanted)
@@ -132,27 +149,39 @@ class WaysOut:
                 return replace(check, todo=f"{DOES[wanted.verb]}: ovnswap plan {typed}", commands=())
             if isinstance(made, Plan):
                 first = made.refusals[0]
-                refused.append(replace(first, todo="", commands=()) if first.id in OPEN else first)
-            elif "--copy" in made.todo or wanted.gone:  # only people know which copy counts, or have a backup
-                todo = f"{DOES[wanted.verb]} (ovnswap plan recover): {made.todo}"
+                is_open = first.id in OPEN and LOOKS not in first.todo
+                refused.append(replace(first, todo="", commands=()) if is_open else first)
+            elif "--copy" in made.todo and LOOKS not in made.todo:  # only people know which copy counts
+                todo = f"{DOES[wanted.verb]} (ovnswap plan {wanted.typed}): {made.todo}"
                 refused.append(replace(check, todo=todo, commands=()))
-        ways = (self._way(one, tried) for one in refused)
-        return next((one for one in ways if one.todo), check)
+            elif wanted.gone or LOOKS in made.todo:
+                refused.append(replace(check, todo=f"{made.seen}: {made.todo}", commands=()))
+            elif made.todo.startswith("add what"):
+                todo, _, typed = made.todo.partition(": ")
+                refused.append(replace(check, todo=todo, commands=(typed,)))
+        best = check
+        for way in (self._way(one, tried) for one in refused):
+            if way.todo and not _ONLY_START.fullmatch(way.todo):
+                return way
+            best = best if best.todo else way
+        return best
 
-    def _candidates(self, check: Check) -> Iterator[Wanted]:
-        """Plans that may help, the cheapest first. Only who does not answer is taken out."""
+    def _candidates(self, check: Check, tried: set[Wanted]) -> Iterator[Wanted]:
+        """Plans that may help, the cheapest first. Only a member that does not answer is taken out. Where the search
+        has come back to a repair, two members are in each other's way: then one is repaired in spite of the other."""
         view = self._view
         hosts = check.hosts or tuple(sorted({*view.node_ips, *health.all_member_hosts(view)}))
         up = [node for host in hosts if (node := view.node_at(host)) is not None and node.ready]
+        variants = ((False, False), (False, True), (True, False), (True, True))
+        has_moved = any(view.node_at(host) is None for host in (*view.node_ips, *health.all_member_hosts(view)))
         for node in up:
-            yield Wanted("guarded", "repair", node.name)
-            yield Wanted("guarded", "readdress", node.name)
-            yield Wanted("guarded", "readdress", node.name, mend=True)
-            if node.address not in health.all_member_hosts(view):
-                yield Wanted("guarded", "add", node.name)
+            repair = Wanted("guarded", "repair", node.name)
+            yield from (replace(repair, accept_stall=stall, mend=repair in tried) for stall in (False, True))
+            for stall, mend in variants if node.address not in health.all_member_hosts(view) else ():
+                yield Wanted("guarded", "readdress" if has_moved else "add", node.name, accept_stall=stall, mend=mend)
         for host in hosts:
             if host not in [node.address for node in up]:
-                name, variants = view.name_at(host), ((False, False), (False, True), (True, False), (True, True))
+                name = view.name_at(host)
                 for stall, mend in variants:
                     yield Wanted("guarded", "replace", name, self._spare, accept_stall=stall, mend=mend)
                 for stall, mend in variants:

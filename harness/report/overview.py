@@ -98,7 +98,7 @@ def overview(
 
     ``change`` is what is known of a run."""
     nodes = tuple(_node(view, node, (files or {}).get(node.name)) for node in _everyone(view))
-    found = diagnose(view, files, begun=change is not None)
+    found = diagnose(view, files, begun=change is not None and change.goes_on)
     if change is not None:
         apart = tuple(check for check in found if _is_apart(view, check, change)) or found * (not change.goes_on)
         if apart and not change.live:

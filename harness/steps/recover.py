@@ -35,7 +35,7 @@ def led(view: ClusterView, databases: tuple[str, ...], founded: tuple[str, ...])
 def _running_pod(view: ClusterView) -> Pod | None:
     """An ovn-central pod on a node that can be reached: its servers have their files open."""
     ready = {node.name for node in view.nodes if node.ready}
-    return next((pod for pod in view.pods_of(CENTRAL) if pod.node in ready), None)
+    return next((pod for pod in view.pods_of(CENTRAL) if pod.node in ready and (pod.active or pod.terminating)), None)
 
 
 @dataclass(frozen=True)

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 from situations import kicked
 from support_views import healthy, names_of
 
 from harness import executors
-from harness.cluster import DATABASES, DatabaseCopy, NodeFiles
+from harness.cluster import DATABASES, DatabaseCopy, Fact, NodeFiles
 from harness.cluster.spec import ClusterSpec
 from harness.procedures.wanted import Wanted, make
 from harness.procedures.ways_out import diagnose
@@ -54,7 +56,9 @@ def test_the_last_copy_is_left_alone_where_an_empty_disk_leads_a_new_cluster() -
     found = next(check for check in diagnose(view) if check.id == "LAST-COPY")
     assert found.seen == f"{C} may have rows of nb and sb that the cluster of {A} lacks"
     assert f"ovnswap plan recover --copy {C}" in found.todo
-    *saved, look = found.commands
+    (look,) = found.commands
+    text = replace(view, unknown=frozenset({Fact.STORAGE}))
+    *saved, _ = next(check for check in diagnose(text) if check.id == "LAST-COPY").commands
     assert [command.split()[1] for command in saved] == ["cp", "cp"]
     assert look.endswith("-- ls /etc/ovn"), "it may have been recovered from a copy, which lies there"
     looked = diagnose(view, {node: lab.files(node) for node in (A, B, C)})

@@ -6,7 +6,8 @@ second comes back with all rows.
 
 from __future__ import annotations
 
-from contextlib import suppress
+from contextlib import closing, suppress
+from dataclasses import replace
 
 import pytest
 from support_door import through_the_door
@@ -17,6 +18,7 @@ from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput, NothingToDo, Refused
 from harness.procedures.wanted import Wanted, make
+from harness.procedures.ways_out import diagnose
 from harness.runner.runner import run
 from harness.tape import Tape
 
@@ -125,3 +127,41 @@ def test_a_recovery_that_was_cut_off_takes_the_newer_copy_that_has_come_back(ste
     for node in (A, B):
         assert set(lost.written) <= lost.rows(NB, node)
     assert all("172.18.0.5" in problem for problem in health.all_problems(real.view()))
+
+
+def test_of_two_old_copies_the_one_that_goes_further_is_named():
+    """B was away while clients wrote. Then A lost its disk, and founded a cluster while nobody answered it."""
+    with closing(executors.create("sim", ClusterSpec(members=3), tape=Tape())) as made:
+        hurt(made, 60, (FaultKind.NODE_DOWN, B))
+        client = made.client()
+        client.start()
+        made.sleep(20)
+        client.stop()
+        hurt(made, 30, (FaultKind.NODE_DOWN, C))
+        hurt(made, 240, (FaultKind.WIPE, A), (FaultKind.CRASH, A))
+        view, files = made.view(), {A: made.files(A)}
+        hurt(made, 1, (FaultKind.NODE_UP, B, C))
+        files |= {node: made.files(node) for node in (B, C)}
+    view = replace(view, nodes=tuple(replace(node, ready=True) for node in view.nodes))
+    assert f"from it: ovnswap plan recover --copy {C}." in diagnose(view, files)[0].todo
+    with pytest.raises(BadInput, match=f"from the data on {C}"):
+        make(Wanted("guarded", "recover", ""), view, files.get)
+    older = make(Wanted("guarded", "recover", B), view, files.get)
+    assert f"take that one: --copy {C}" in [check.todo for check in older.checks]
+
+
+def test_a_copy_that_nobody_has_read_is_not_deleted_by_typed_commands():
+    """A member was kicked from nb, and its server there does not answer."""
+    with closing(executors.create("sim", ClusterSpec(members=3), tape=Tape())) as made:
+        leader, status = made.view().leader(NB)
+        node = next(one for one in made.view().nodes if one.name != leader)
+        made.kick(NB, leader, status.entry_at(node.address)[0].sid4)
+        made.sleep(5)
+        view = made.view()
+    repair = make(Wanted("guarded", "repair", node.name), view, lambda _node: None)
+    assert any("nobody has seen how far its copy of nb goes" in note for note in repair.notes)
+    for leaves in (False, True):
+        plan = make(Wanted("guarded", "remove", node.name, "", True, from_kubernetes=leaves), view, lambda _node: None)
+        typed = [line for step in plan.steps for line in step.commands(view) if view.directory in line]
+        assert typed
+        assert all("$f.aside-" in line and "rm " not in line for line in typed)

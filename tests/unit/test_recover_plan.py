@@ -11,7 +11,7 @@ from support_cli import complaint, ovnswap
 from support_views import healthy
 
 from harness import executors
-from harness.cluster import DATABASES, Database, DatabaseCopy, NodeFiles, Versions, health
+from harness.cluster import DATABASES, Database, DatabaseCopy, Fact, NodeFiles, Versions, health
 from harness.cluster.database_copy import read_log
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.spec import ClusterSpec
@@ -225,8 +225,10 @@ def test_why_there_is_no_copy_is_said():
 def test_a_status_that_no_text_has_is_asked_for():
     view = healthy(3).kill(B).kill(C).leaderless(Database.NB).leaderless(Database.SB).view()
     view = replace(view, reports=tuple(one for one in view.reports if one.database is Database.NB))
-    with pytest.raises(BadInput, match=f"no status of sb from {A}") as asked:
+    with pytest.raises(BadInput, match=f"ovnswap apply recover --gone {B} --gone {C} --backend kube looks"):
         recover(view, (B, C), "", lambda _node: None)
+    with pytest.raises(BadInput, match=f"no status of sb from {A}") as asked:
+        recover(replace(view, unknown=frozenset({Fact.STORAGE})), (B, C), "", lambda _node: None)
     command = f"kubectl exec -n kube-system {view.pods_of('ovn-central')[0].name} -c ovn-central -- ovn-appctl"
     assert f"until {command} -t /var/run/ovn/ovnsb_db.ctl cluster/status OVN_Southbound" in asked.value.todo
 

@@ -62,9 +62,13 @@ def _majority_away_finding(view: ClusterView, database: Database, missing: tuple
     servers = configured(view, database)
     up, least = len(servers) - len(missing), needed(servers)
     names = ", ".join(dict.fromkeys(server.name for server in missing))
+    leaving = [one.name for one in missing if one.status is not None and one.status.status.startswith("leaving")]
     return Seen(
         f"{database} has no majority: {up} of {len(servers)} members run, {least} are needed; missing: {names}",
         "nothing can be written and no server removed or added until enough of them are back",
+        # ovsdb/raft.c keeps in memory alone that a server is leaving
+        f"restart the pod on {leaving[0]}: its server waits in vain to leave the cluster" if leaving else "",
+        tuple(kubectl.restart(view, name) for name in leaving[:1]),
         evidence=tuple(f"{database}: {unheard(server)}" for server in missing),
         databases=(database.value,),
     )

@@ -32,18 +32,24 @@ def _last_copy_finding(view: ClusterView, node: str, held: list[DatabaseCopy], f
     leaders = {db: pair for db in databases if (pair := view.leader(db)) is not None}
     names, others = " and ".join(map(str, databases)), list(dict.fromkeys(pair[0] for pair in leaders.values()))
     other = " and ".join(others)
-    keep = f"or keep what {other} has: ovnswap plan recover {keeping(view, others[0], node)}"
-    todo = f"change nothing on {node}. Save its copy; then build the databases anew from it: "
-    todo += f"ovnswap plan recover --copy {word(node)}; {keep}"
+    keep, take = (f"ovnswap plan recover {one}" for one in (keeping(view, others[0], node), f"--copy {word(node)}"))
+    saved = [kubectl.save(view, db, node) for db in databases] if view.unknown and view.central_pod(node) else []
+    first = "Save its copy; then" if saved else "Let a plan save its copy, and"
+    todo = f"change nothing on {node}. {first} build the databases anew from it: {take}. "
+    todo += f"To give up the rows on {node}, and keep what {other} has: {keep}"
+    why = "a server that lost its disk leads there: whatever clears the files of the other one takes the data away"
+    if all(len(copy.members) == 1 < len(leaders[copy.database][1].servers) for copy in held):
+        todo = f"stop the cluster on {node}, and keep its rows in a file: {keep}; "
+        todo += f"or, if the rows of {other} count less: {take}"
+        why = f"{node} has founded a cluster with an empty disk, and clients write to both"
     foreign = [copy for copy in held if copy.cluster_id != leaders[copy.database][1].cluster_id]
     unseen = [name for name in others if (found := files.get(name)) is None or found.names is None] if foreign else []
     if unseen:
         old = foreign[0].cluster_id[:ID_DIGITS]
         todo += f". If {other} has a *{LAST_COPY}{old}* file, that was done already: look again, with the output of ls"
-    saved = [kubectl.save(view, database, node) for database in databases] if view.central_pod(node) else []
     return Seen(
         f"{node} may have rows of {names} that the cluster of {other} lacks",
-        "a server that lost its disk leads there: whatever clears the files of the other one takes the data away",
+        why,
         todo,
         (*saved, *(kubectl.in_pod(view, name, f"ls {kubectl.DIRECTORY_IN_POD}") for name in unseen)),
         tuple(
@@ -100,12 +106,14 @@ def _suspicion(view: ClusterView, database: Database) -> Check:
     outside = [node.name for node in outsiders.outside_of(view, database)]
     tool = f"ovsdb-tool db-cid {kubectl.DIRECTORY_IN_POD}/{database.file}"
     teller = health.teller(view, database)
+    todo = f"clear no file: ovnswap apply repair {word(outside[0])} --backend kube compares them first"
+    asked = tuple(kubectl.in_pod(view, name, tool) for name in (*inside, *outside)) if view.unknown else ()
     return Seen(
         f"only {', '.join(inside)} answers as a member of {database}, and {', '.join(outside)} runs outside of that "
         "cluster: it may be a new one, and the data in the files of the others",
         "a server that loses its disk and reaches nobody founds a cluster of its own",
-        "clear no file. See whether the files are of one cluster, which these print; then look how much each one holds",
-        tuple(kubectl.in_pod(view, name, tool) for name in (*inside, *outside)),
+        todo + ". By hand, see whether the files are of one cluster, which these print" * bool(asked),
+        asked,
         (f"{database} status of {teller[0]}: {len(hosts)} below Servers:",) if teller is not None else (),
         databases=(database.value,),
         forbids_all=True,
