@@ -4,3 +4,4 @@ import sys
 from pathlib import Path
 
 sys.path.append(str(Path(__file__).parents[1] / "unit" / "fake_kube"))  # for support_kube_commands
+sys.path.append(str(Path(__file__).parents[1] / "operate"))  # for support_door

@@ -61,7 +61,7 @@ class Mending:
                 self.lab.sleep(MOMENT)
             elif first.commands:
                 self._type(first)
-            elif typed := re.search(r"then: (kubectl .*)", first.todo):
+            elif typed := re.search(r"(?:then|first): (kubectl .*)", first.todo):
                 self._note(first, typed[1])
                 Shell({"kubectl": Kubectl(self.lab)}).run(typed[1])
                 self.lab.sleep(MOMENT)

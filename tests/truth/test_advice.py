@@ -1,63 +1,59 @@
 """Somebody types only what ``ovnswap status`` names, on clusters with one to three troubles: everything is in order in
-the end, and no member that was well is taken out."""
+the end, no row is lost, and no member that was well is taken out."""
 
 from __future__ import annotations
 
-import random
-from collections.abc import Callable
-from contextlib import closing
+import os
 
 import pytest
 
-from harness.cluster import CENTRAL, health
-from harness.cluster.faults import Fault, FaultKind
-from harness.cluster.spec import ClusterSpec
-from harness.tape import Tape
+from .advice import play
 
-from .lab import Lab
-from .mending import Mending
-
-Trouble = Callable[[Lab, str], None]
+EACH_RUN, AT_NIGHT, PART = 12, 2_000, 100
 
 
-def listed(lab: Lab, hosts: list[str]) -> None:
-    lab.set_env("Deployment", CENTRAL, "NODE_IPS", ",".join(hosts))
+def parts() -> list[range]:
+    if os.environ.get("OVN_SAMPLE") != "all":
+        return [range(1, EACH_RUN + 1)]
+    return [range(first, first + PART) for first in range(1, AT_NIGHT, PART)]
 
 
-def wiped(lab: Lab, node: str) -> None:
-    for kind in (FaultKind.WIPE, FaultKind.CRASH):
-        lab.inject(Fault(kind, (node,)))
+@pytest.mark.parametrize("numbers", parts(), ids=lambda numbers: f"{numbers.start}-{numbers.stop}")
+def test_advice_harms_nobody_and_goes_in_no_circle(numbers: range) -> None:
+    ends = [play(number, pastes=number % 4 == 0) for number in numbers]
+    assert not [end.line() for end in ends if end.harm or end.kind in ("circle", "crash")]
+    astray = [end.line() for end in ends if end.kind not in ("home", "no-copy")]
+    assert len(astray) <= len(numbers) // 50, astray
 
 
-TROUBLES: dict[str, Trouble] = {
-    "NODE_IPS lacks it": lambda lab, node: listed(
-        lab, [host for host in lab.view().node_ips if host != lab.machines.need(node).address]
-    ),
-    "NODE_IPS has a stranger": lambda lab, _: listed(lab, [*lab.view().node_ips, "172.18.0.99"]),
-    "a replica too few": lambda lab, _: lab.scale(CENTRAL, len(lab.view().node_ips) - 1),
-    "a replica too many": lambda lab, _: lab.scale(CENTRAL, len(lab.view().node_ips) + 1),
-    "no replicas": lambda lab, _: lab.scale(CENTRAL, 0),
-    "no label": lambda lab, node: lab.label_node(node, lab.label[0], None),
-    "an empty disk": wiped,
-}
-
-
-@pytest.mark.sampled("advice", 8)
-@pytest.mark.parametrize("number", range(1, 25))
-def test_advice_leads_home_and_harms_nobody(number: int) -> None:
-    chance = random.Random(number)
-    spec = ClusterSpec(members=chance.choice((3, 3, 5)), spares=1)
-    with closing(Lab(spec, Tape(seed=number))) as lab:
-        lab.sleep(30.0)
-        members = spec.node_names()[: spec.members]
-        told = []
-        for name in chance.sample(sorted(TROUBLES), chance.choice((1, 2, 2, 3))):
-            node = chance.choice(members[1:])  # the first one founds a cluster if its disk is empty
-            TROUBLES[name](lab, node)
-            told.append(f"{name}: {node}")
-            lab.sleep(chance.choice((5.0, 90.0, 300.0)))
-        operator = Mending(lab)
-        operator.work()
-        view = lab.view()
-        assert not operator.left, [*told, *operator.done, *(check.seen for check in operator.left)]
-        assert {view.name_at(host) for host in health.all_member_hosts(view)} == {*members}, [*told, *operator.done]
+@pytest.mark.sampled("advice", 4)
+@pytest.mark.parametrize(
+    ("state", "draw"),
+    [
+        ("3+1@v1.16.4 wiped:1", 1),
+        ("3+1 node-ips:2", 1),
+        ("3+1 replicas:1", 2),
+        ("3+1 off:1 off:2 off:3", 1),
+        ("3+1 readdressed:1 readdressed:2 readdressed:3", 1),
+        ("1+1 readdressed:1", 1),
+        ("2+1 readdressed:1", 1),
+        ("2+1 half-kicked:1", 1),
+        ("1+1 half-page:1", 1),
+        ("3+1@v1.14.25 wiped:1", 1),
+        ("2+1 half-run:1 scaled:1", 2),
+        ("2+1 node-ips:1", 1),
+        ("3+1 readdressed:2 lost:2", 1),
+        ("2+1 half-page:1", 1),
+        ("3+0 half-kicked:1 unlabelled:1 off:1", 1),
+        ("3+1 scaled:1", 1),
+        ("5+1@v1.16.4 damaged:5 lost:2 wiped:5", 1),
+        ("5+1 half-kicked:3 damaged:4", 1),
+        ("2+1 unlabelled:2 readdressed:2", 1),
+        ("3+2@v1.16.4 wiped:1 off:3", 1),
+        ("3+1@v1.14.25 lost:3 wiped:1", 5231),
+        ("4+1 scaled:3 off:3", 5246),
+    ],
+)
+def test_states_that_once_went_wrong_lead_home(state: str, draw: int) -> None:
+    end = play(draw, state)
+    assert (end.kind, end.harm) == ("home", []), "\n".join([*end.story, end.line()])

@@ -58,7 +58,7 @@ class Watch:
         entries = best.status().servers  # type: ignore[union-attr]
         up = {server.status().sid[:4] for _, server in servers if not server.paused}  # type: ignore[union-attr]
         alive = sum(entry[1] in up or host_of(entry[2]) in self.dying for entry in entries)
-        return f"{alive} of {len(entries)} members run" if alive < majority(len(entries)) else ""
+        return f"{alive} of {len(entries)} members run" if entries and alive < majority(len(entries)) else ""
 
 
 def _standing(server: object) -> tuple[bool, int, int]:
