@@ -105,8 +105,9 @@ def let_in(view: ClusterView, database: Database, joiner: Joiner) -> tuple[str, 
 
 
 def is_stuck(view: ClusterView, database: Database, joiner: Joiner) -> bool:
-    """Whether waiting is useless: there is a leader, and it is not adding this server."""
-    return view.leader(database) is not None and not joiner.phase
+    """Whether waiting is useless: there is a leader, and it is not adding this server, or can't."""
+    is_foreign = joiner.status is not None and health.is_foreign(view, database, joiner.status)
+    return view.leader(database) is not None and (is_foreign or not joiner.phase)
 
 
 @dataclass(frozen=True, slots=True)
@@ -211,4 +212,7 @@ def outside_of(view: ClusterView, database: Database) -> tuple[Node, ...]:
     joining = {joiner.host for joiner in joiners(view, database)}
     elsewhere = health.all_member_hosts(view) - {*inside, *joining}
     half = [node for node in view.nodes if node.address in elsewhere and node.name not in asked]
-    return (*others(view), *half)
+    # A node with a new address may have been a member of another cluster, whose address NODE_IPS still has.
+    left = [host for host in view.node_ips if view.node_at(host) is None and host not in inside]
+    moved = [node for node in _strangers(view) if node.address not in view.node_ips][: len(left)]
+    return (*others(view), *half, *moved)

@@ -68,7 +68,7 @@ def _names(look: Look, node: Node) -> tuple[str, ...] | None:
 
 def _not_seen(view: ClusterView, missing: Sequence[Database], nodes: Sequence[str], typed: str) -> BadInput:
     """The question what the copies are on nodes where nobody has looked, and whose servers have not answered."""
-    pods = [pod for name in nodes if (pod := view.central_pod(name)) is not None and pod.phase == "Running"]
+    pods = [pod for name in nodes if (pod := view.central_pod(name)) and pod.phase == "Running" and not pod.reason]
     if not (pods and view.unknown):  # only a text can be added to
         return BadInput(
             f"nobody has looked at the databases' files on {_and(nodes)}",

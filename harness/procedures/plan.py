@@ -59,8 +59,13 @@ class Plan:
 
     @property
     def refusals(self) -> tuple[Check, ...]:
-        """Checks that forbid the plan to run."""
-        return tuple(check for check in self.checks if check.verdict == "refused")
+        """The checks that forbid the plan; first those that protect the last copy of the data."""
+        return tuple(
+            sorted(
+                (check for check in self.checks if check.verdict == "refused"),
+                key=lambda check: check.id != "LAST-COPY",
+            )
+        )
 
     @property
     def target(self) -> Target:

@@ -41,7 +41,7 @@ from harness.steps import (
 )
 from harness.steps.base import MONITOR
 from harness.steps.clients import may_run
-from harness.steps.repair import keeps_majority, runs_well, stale_entries
+from harness.steps.repair import keeps_majority, others_in_order, runs_well, stale_entries
 
 
 @dataclass(frozen=True, slots=True)
@@ -211,6 +211,11 @@ def _checks(view: ClusterView, node: Node, found: Ills, plan: Plan, files: Files
     """The others must be in order, but for the hosts ``down``, and able to do without this one for a while."""
     own = {node.address, *down}
     checks = [check for check in plan_checks.raft(view, ignore=own) if not own.issuperset(check.hosts or ("",))]
+    for database in found.anew:  # the leader may be adding this very server, in vain
+        if others_in_order(view, database, node.address, down) is None:
+            checks = [
+                one for one in checks if (one.id, one.verdict, one.databases) != ("LEADER", REFUSED, (database.value,))
+            ]
     checks += [*_reachable(view, node, plan), *_majority(view, node, found)]
     checks += plan_checks.version(view, kick_first=any(stale_entries(view, db, node.address) for db in found.all))
     checks += tls.SWITCHED.found(view) if found.anew else []

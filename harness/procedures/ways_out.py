@@ -74,11 +74,13 @@ class WaysOut:
         """``check`` with its way out, if it does not say by itself what only hands can do."""
         if check.verdict != REFUSED and check.id != "DRIFT":
             return check
-        if (found := self._way(check, set())).todo:
+        found = self._way(check, set())
+        if found.todo and not (self._view.unknown and found.todo.endswith(LOOKS)):
             return replace(check, todo=found.todo, commands=found.commands)
         pods = {node.name: self._view.central_pod(node.name) for node in self._nodes(check)}
         stuck = tuple(kubectl.log(self._view, name) for name, pod in pods.items() if pod is None or not pod.ready)
-        todo = "wait a minute, then look again" + "; if it stays, see why the pods do not run" * bool(stuck)
+        then = "; without that access" if found.todo else "; if it stays"
+        todo = (found.todo or "wait a minute, then look again") + f"{then}, see why the pods do not run" * bool(stuck)
         return replace(check, todo=todo, commands=stuck)
 
     def _nodes(self, check: Check) -> list[Node]:

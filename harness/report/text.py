@@ -71,8 +71,8 @@ def _safe(found: StatusReport) -> str:
     if conditions := [words for name, words in CONDITIONS.items() if name in ids]:
         return f"safe to work if {', and if '.join(conditions)}"
     spare = min((row.tolerates for row in found.databases), default=0)
-    tolerated = "no failure" if spare < 1 else "one failure" if spare == 1 else f"{spare} failures"
-    return f"safe to work: every member votes, and {tolerated} is tolerated"
+    tolerated = "no failure is" if spare < 1 else "one failure is" if spare == 1 else f"{spare} failures are"
+    return f"safe to work: every member votes, and {tolerated} tolerated"
 
 
 def _next(check: Check | None) -> list[str]:

@@ -28,7 +28,7 @@ from typing import Any
 
 import pytest
 
-from harness.cluster import DATABASES, Versions
+from harness.cluster import DATABASES, Versions, health
 from harness.cluster.spec import ClusterSpec
 from harness.errors import OvnswapError
 from harness.executor import WaitTimeout
@@ -88,6 +88,10 @@ def _play(
         for one in troubles:
             bring_about(world, one, names, chance, end)
         sound, watch = world.inside(), Watch(lab)
+        now = lab.view()  # a second cluster's leader is no majority
+        watch.before |= {
+            db for db in DATABASES if 2 * len(health.running_hosts(now, db)) <= len(health.members(now, db))
+        }
     except ValueError as error:  # the simulator has no answer to it
         end.kind, end.cause = "void", str(error)
         return end

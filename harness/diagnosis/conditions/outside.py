@@ -106,7 +106,8 @@ def _suspicion(view: ClusterView, database: Database) -> Check:
     outside = [node.name for node in outsiders.outside_of(view, database)]
     tool = f"ovsdb-tool db-cid {kubectl.DIRECTORY_IN_POD}/{database.file}"
     teller = health.teller(view, database)
-    todo = f"clear no file: ovnswap apply repair {word(outside[0])} --backend kube compares them first"
+    verb = "repair" if any(view.name_at(host) == outside[0] for host in view.node_ips) else "readdress"
+    todo = f"clear no file: ovnswap apply {verb} {word(outside[0])} --backend kube compares them first"
     asked = tuple(kubectl.in_pod(view, name, tool) for name in (*inside, *outside)) if view.unknown else ()
     return Seen(
         f"only {', '.join(inside)} answers as a member of {database}, and {', '.join(outside)} runs outside of that "
