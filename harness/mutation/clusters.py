@@ -23,7 +23,7 @@ from harness.procedures.plan import Plan
 from harness.procedures.wanted import make
 from harness.rehearsal.case import Case, PlannedFault, Position
 from harness.rehearsal.lab_setup import opened
-from harness.steps import AwaitClients, ScaleIn, SetEnv
+from harness.steps import AwaitClients, Remove, ScaleIn, SetEnv
 
 AIMED = ("pause", "partition", "crash", "restart", "node-loss")
 HANDS = ("reset", "stale-view", "lost-answer", "operator-dies")
@@ -155,6 +155,10 @@ def _special(ground: MutantCluster, step: int, mutation: str) -> Iterator[Case]:
         # Another operator has done the whole procedure while this one paused.
         hands = (PlannedFault(step, Position.BEFORE, name) for name in ("second-operator", "operator-pauses"))
         yield _hit(ground, *hands)
+    if kind == "unchecked" and isinstance(what, Remove):
+        # The second kick waits for no silent member, unless it would cost the majority: that may take two of them.
+        staying = [node for node in _nodes(ground) if node != ground.case.wanted.node]
+        yield _hit(ground, *(PlannedFault(step, Position.BEFORE, "pause", node) for node in staying[:2]))
     if isinstance(what, AwaitClients) or (isinstance(what, SetEnv) and what.variable == "OVN_DB_IPS"):
         yield _hit(ground, PlannedFault(step, Position.BEFORE, "helm"))
     if isinstance(what, ScaleIn) and step > EARLIER:
