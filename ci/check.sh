@@ -47,6 +47,7 @@ lint() {
   stage "ruff check" python -m ruff check .
   stage "ruff format" python -m ruff format --check .
   stage "mypy" python -m mypy
+  stage "size" python bench/size.py --lines
 }
 
 scenarios() {
@@ -122,7 +123,7 @@ compiled() {
 bench() {
   local script
   for script in bench/*.py; do
-    [ "$script" = bench/compile.py ] || stage "$script" python "$script"
+    [[ $script =~ compile|last_release ]] || stage "$script" python "$script"
   done
   command -v cc >/dev/null || return 0
   compiled

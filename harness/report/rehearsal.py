@@ -21,9 +21,9 @@ from harness.search.rehearse import STORIES, Rehearsal, Words, spoken
 from harness.util.shell import clean
 
 USUAL = ClusterSpec(members=3, spares=1)
+"""The lab that is used without options."""
 RATED = 20
 """Runs from which a rate is known."""
-"""The lab that is used without options."""
 SPOKEN = {verdict: verdict.value for verdict in Verdict} | {
     Verdict.VOID: "without effect",
     Verdict.LAID: "broken by the fault alone",

@@ -1,0 +1,24 @@
+"""The source of the last release, from git's history, for the measures that compare with it."""
+
+from __future__ import annotations
+
+import subprocess
+import tempfile
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+
+RELEASE = "c1bc667d"
+GIT = ("git", "-C", str(Path(__file__).parents[1]))
+
+
+@contextmanager
+def checkout(given: Path | None) -> Iterator[Path]:
+    """``given``, or else a folder with the last release."""
+    if given is not None:
+        yield given.resolve()
+        return
+    with tempfile.TemporaryDirectory() as folder:
+        archive = subprocess.run([*GIT, "archive", f"--prefix={RELEASE}/", RELEASE], stdout=subprocess.PIPE, check=True)
+        subprocess.run(["tar", "-x", "-C", folder], input=archive.stdout, check=True)
+        yield Path(folder, RELEASE)
