@@ -27,7 +27,7 @@ class _Part(NamedTuple):
 
 def check_one_cluster(texts: Iterable[Gathered]) -> None:
     """Raises :class:`harness.errors.BadInput` if the outputs fall into groups that have nothing in common, though both
-    have addresses of one family."""
+    have addresses of one family, or a status: a node may have two families, and a database has one."""
     groups: list[list[_Part]] = []
     for part in (part for found in texts for part in _parts(found)):
         same = [group for group in groups if any(part.marks & other.marks for other in group)]
@@ -36,7 +36,7 @@ def check_one_cluster(texts: Iterable[Gathered]) -> None:
     groups.sort(key=lambda group: (group[0].source.name, group[0].source.line))
     for number, group in enumerate(groups):
         for other in groups[number + 1 :]:
-            if _families(group) & _families(other):
+            if _families(group) & _families(other) or (_has_status(group) and _has_status(other)):
                 raise other[0].source.refused(
                     f"{_told(other[0])}, and {_told(group[0])} at {group[0].source}: these are two clusters",
                     why="the texts share no address, id or name",
@@ -58,6 +58,10 @@ def _parts(found: Gathered) -> Iterator[_Part]:
         if nodes.is_all and "|" not in nodes.source.command:
             named = {name for row in nodes.rows for name in (row.node.name, row.node.address, *row.addresses) if name}
             yield _Part(nodes.source, "the node listing", frozenset(named))
+
+
+def _has_status(group: list[_Part]) -> bool:
+    return any(part.what.endswith("status") and part.addresses for part in group)
 
 
 def _families(group: list[_Part]) -> set[bool]:

@@ -61,6 +61,7 @@ def combined(
     anything.
     """
     where = _namespace(found, namespace)
+    check_scale(found, where)
     if partly and not found.pods and all(answer.status is None for answer in found.answers):
         _only_errors(found, where)
     listed = _pods(found, where, partly and bool(found.answers))
@@ -79,6 +80,7 @@ def combined(
     usual = {"NODE_IPS": join_list(order), **({"ENABLE_SSL": found.enable_ssl[-1]} if found.enable_ssl else {})}
     pods = tuple(row.pod if row.pod.env or row.pod.app != CENTRAL else replace(row.pod, env=usual) for row in listed)
     objects, clients_seen = workloads(found, told, pods, (len(hosts), len(everyone)), usual["NODE_IPS"], where)
+    seen = {row.node.name for row in rows if row.labels_known}
     without = [row for row in rows if not row.node.address and row.node.name not in names]
     # That of the oldest kubelet. The API server may be newer (Kubernetes' version skew policy), so that an old one does
     # not tell how it chooses pods.
@@ -94,18 +96,13 @@ def combined(
         **dict.fromkeys(told.known, True),
     }
     known[Fact.LABELLED] = all(row.labels_known for row in rows) and all(map(known.get, (Fact.LABEL, Fact.NODES)))
-    between = worth(found, everyone, pods)
+    between = worth(found, everyone, pods, members.overruled(found.answers, reports, place))
     view = ClusterView(
         at=0.0,
         namespace=where,
         label=told.label,
         directory=told.directory,
-        nodes=_labelled(
-            everyone,
-            [*hosts, *(node for node in ended if node.address in order)],
-            told,
-            {row.node.name for row in rows if row.labels_known},
-        ),
+        nodes=_labelled(everyone, [*hosts, *(node for node in ended if node.address in order)], told, seen),
         pods=pods,
         workloads=objects,
         reports=reports,
@@ -115,8 +112,8 @@ def combined(
     )
     listings = ((place.by_pod.get(one.pod) or place.by_address.get(one.host), one.names) for one in found.files)
     files = {node: NodeFiles(node, names) for node, names in listings if node}
-    unread = tuple(_unread(view, found, told, without, between.earlier))
-    return KnownCluster(view, tuple(_assumed(view, found)), files or None, unread)
+    unread = _unread(view, found, told, without, between.earlier)
+    return KnownCluster(view, tuple(_assumed(view, found)), files or None, tuple(unread))
 
 
 # -- namespace and pods ----------------------------------------------------------------------------------------------
@@ -143,7 +140,6 @@ def _namespace(found: Gathered, given: str | None) -> str:
 def _pods(found: Gathered, namespace: str, partly: bool) -> tuple[PodRow, ...]:
     """The pods of the one listing that holds, ovn-central's first. If ``partly``, there may be none whose node is
     known."""
-    check_scale(found, namespace)
     todo = f"paste what this prints: {pods_command(namespace)}"
     here = []
     for listing in found.pods:
@@ -347,6 +343,12 @@ def _complete(reports: Sequence[Report], listed: Sequence[PodRow], nodes: Sequen
         status = report.status
         if status is None or report.node in at or host_of(status.address) in at:
             continue
+        for pod in central:
+            if not pod.active and pod.node and not pod.address:
+                seen = f"{pod.name} on {pod.node} is {pod.reason}, and the member {host_of(status.address)} has no pod"
+                raise BadInput(
+                    seen, why=f"no text tells the address of {pod.node}", todo=f"add what this prints: {NODES}"
+                )
         answers = "its leader hears from it" if not status.is_leader else "others follow it"
         raise BadInput(
             f"no line of an ovn-central pod has {host_of(status.address)}, but there is a {report.database} server: "

@@ -1,4 +1,4 @@
-"""Reads facts that are in single lines: NODE_IPS, releases, files in a directory, and changes that were made."""
+"""Reads facts that are in single lines: NODE_IPS, replicas, releases, and files in a directory."""
 
 from __future__ import annotations
 
@@ -67,6 +67,17 @@ _SSL = re.compile(r"\bENABLE_SSL\b[\"']?(?: is set to|\s*[:=]|,?\s+\"?value\"?:)
 def enable_ssl(section: Section) -> list[str]:
     """ENABLE_SSL as a variable, or as pods print it when they start (dist/images/start-db.sh)."""
     return _SSL.findall(section.text) if "ENABLE_SSL" in section.text else []
+
+
+_SCALED = re.compile(r"(?=.*\bscale\b)(?=.*\bovn-central\b).*--replicas[= ](\d{1,4})\b")
+_DESIRED = re.compile(r"^Name: +ovn-central\n(?:(?!Name:).*\n)*?Replicas: +(\d{1,4}) desired", re.MULTILINE)
+
+
+def replicas(section: Section) -> Iterator[tuple[Source, int]]:
+    """Of ovn-central, by ``kubectl scale`` that has worked, or by ``kubectl describe``."""
+    scaled = _SCALED.match(section.command) if "ovn-central scaled" in section.text else None
+    if found := scaled or (" desired |" in section.text and _DESIRED.search(section.text)):
+        yield section.source(), int(found[1])
 
 
 # -- releases --------------------------------------------------------------------------------------------------------

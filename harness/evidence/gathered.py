@@ -30,7 +30,12 @@ MOST_OF_ERROR = 100
 
 _OTHER_SYSTEMS = (
     (re.compile(r"\b(?:ovnkube-\w+|openshift-ovn-kubernetes)"), "OVN-Kubernetes"),
-    (re.compile(r"\b(?:ovn-ovsdb-[ns]b|ovn_(?:northd|[ns]b_db)\b|ovn-dbs-bundle|neutron-ovn)"), "OpenStack"),
+    (
+        re.compile(r"\b(?:ovn-ovsdb-[ns]b|ovn_(?:northd|[ns]b_db)\b|ovn-dbs-bundle|neutron-ovn|ovsdbserver-[ns]b)"),
+        "OpenStack",
+    ),
+    (re.compile(r"\bovn-central/\d+"), "Charmed OVN"),
+    (re.compile(r"\bmicroovn\b"), "MicroOVN"),
 )
 """Words of systems that have OVN, too, and other ways to place and change its databases."""
 
@@ -49,6 +54,8 @@ class Gathered:
     storage: list[StorageWords] = field(default_factory=list)
     others: list[OtherDatabase] = field(default_factory=list)
     workloads: list[WorkloadRow] = field(default_factory=list)
+    scaled: list[tuple[Source, int]] = field(default_factory=list)
+    """How many pods ovn-central is told to have, where no table or object says it."""
     files: list[details.Files] = field(default_factory=list)
     node_ips: list[tuple[Source, tuple[str, ...]]] = field(default_factory=list)
     pods_node_ips: list[tuple[Source, tuple[str, ...]]] = field(default_factory=list)
@@ -69,8 +76,9 @@ class Gathered:
     def size(self) -> int:
         """How many things were found."""
         releases = (self.releases.kubernetes, self.releases.ovs, *self.releases.kube_ovn)
-        told = [*self.answers, *self.storage, *self.node_ips, *self.files, *(one for one in releases if one)]
+        told: list[object] = [*self.answers, *self.storage, *self.node_ips, *self.files, *filter(None, releases)]
         told += [*self.pods_node_ips, *self.enable_ssl]
+        told += [one for one in self.scaled if one[1] == 0]
         return len(told) + len(self.others) + len(self.pods) + len(self.nodes) + len(self.objects) + len(self.workloads)
 
     @property
@@ -120,7 +128,7 @@ def gather(texts: Sequence[Text]) -> Gathered:
 
 def _check_system(text: Text) -> None:
     """Raises :class:`Refused` for the pods or containers of another system than Kube-OVN."""
-    for form, name in _OTHER_SYSTEMS if CENTRAL not in text.content else ():
+    for form, name in _OTHER_SYSTEMS if re.search(rf"{CENTRAL}(?!/\d)", text.content) is None else ():
         if (found := form.search(text.content)) is not None:
             source = Source(text.name, text.content.count("\n", 0, found.start()) + 1)
             seen = f"{source}: {found[0]} is of {name}, and ovnswap is for Kube-OVN"
@@ -147,6 +155,7 @@ def _read(found: Gathered, section: Section, told: Asked) -> None:
         understood.update(row.source.line for row in nodes)
         found.node_ips += details.node_ips(section, told)
         found.pods_node_ips += details.pods_node_ips(section)
+        found.scaled += details.replicas(section)
         found.enable_ssl += details.enable_ssl(section)
         found.releases.read(section)  # of objects, nodes have the images of years
     whole = not told.lists_some
@@ -158,6 +167,8 @@ def _read(found: Gathered, section: Section, told: Asked) -> None:
         found.nodes.append(Listing(each[0].source, each, whole, is_wide))
     if described := tuple(tables.described_nodes(section)):
         found.nodes.append(Listing(described[0].source, described, is_all=False, is_wide=False))
+        if not all(row.node.ready for row in described):  # a finding tells of it
+            understood.update(number for number, line in section.lines() if line.startswith((" ", "Taints:")))
     for answer in answers(section):
         understood |= {*range(answer.source.line, answer.last + 1)}
         if isinstance(answer, Answer) and answer.status is None:

@@ -149,6 +149,8 @@ def check_scale(found: Gathered, namespace: str) -> None:
     counts = [(row.source, row.replicas) for row in found.workloads if row.name == CENTRAL]
     counts += [(item.source, item.item.get("spec", {}).get("replicas", 1))] if item is not None else []
     seen = [*(one.source for one in found.pods), *(one.source for one in found.answers if one.status is not None)]
+    for one in found.scaled:
+        counts += [one] if not counts or counts[-1][0].moment.order(one[0].moment) > 0 else []
     source, count = counts[-1] if counts else (None, 1)
     if source is not None and count == 0 and not any(source.moment.order(one.moment) > 0 for one in seen):
         wanted = str(len(node_ips(found, namespace)) or "NUMBER")

@@ -87,7 +87,9 @@ _LOGGED = re.compile(
 )
 
 _WORDS = (re.escape(each) for words, _, _ in _MEANINGS for each in words)
-_TOLD = re.compile(rf"\|(?:WARN|INFO|DBG)\||^[IW]\d{{4}} .*\.go:\d+\]|{'|'.join(_WORDS)}")
+_STARTS = r"^ *\* (?:ovn\S+ is not running|Starting ov|Waiting for OVN_)"
+"""What ovn-ctl prints in each start of a pod."""
+_TOLD = re.compile(rf"{_STARTS}|\|(?:INFO|DBG)\|(?!.*(?:leaving|removing) )|^I\d{{4}} .*\.go:\d+\]|{'|'.join(_WORDS)}")
 
 LONGEST = 200
 """Most characters of a line that are shown; of a longer line, the part that tells the cause."""

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 
-from harness.cluster import Database, Report
+from harness.cluster import DATABASES, Database, Report
 from harness.cluster.addresses import host_of
 from harness.cluster.statements import Statement, settled
 from harness.evidence.statuses import Answer, StorageWords
@@ -40,25 +40,37 @@ def reports(answers: Sequence[Answer], place: Place) -> tuple[Report, ...]:
     return settled(told, lambda host: place.by_address.get(host, host))
 
 
+def overruled(answers: Sequence[Answer], held: Sequence[Report], place: Place) -> list[Answer]:
+    """Errors of servers that their leader has heard since."""
+    heard = {(one.database, one.node) for one in held if one.derived}
+    return [one for one in answers if one.status is None and (one.database, place.of(one)) in heard]
+
+
 def with_storage(
     reports: Sequence[Report], storage: Sequence[StorageWords], answers: Sequence[Answer], place: Place
 ) -> tuple[Report, ...]:
     """``reports`` with the storage status of servers that were asked for it separately, unless one of their ``answers``
     tells it and is newer. A server with damaged storage of which nothing else is known gets a report of its own.
 
-    Where nothing tells the server, it is the leader: ``kubectl ko`` asks the pod with its label."""
+    Where nothing tells the server, it is the leader: ``kubectl ko`` asks the pod with its label. As that may have
+    been another pod then, only the same check makes up for a damage."""
     leaders = {one.database: one.node for one in reports if one.status is not None and one.status.is_leader}
     words: dict[tuple[Database, str], StorageWords] = {}
     for one in storage:
-        key = one.database, place.of(one) or leaders.get(one.database, "")
+        key = one.database, "" if one.of_anybody else place.of(one) or leaders.get(one.database, "")
         before = words.get(key)
         if before is None or (order := before.source.moment.order(one.source.moment)) > 0 or (not order and one.is_bad):
             words[key] = one
     for answer in answers:
         said = words.get((answer.database, place.of(answer)))
         told = answer.status is not None and answer.status.storage is not None
-        if said is not None and told and (said.source.moment.order(answer.source.moment) > 0 or not said.is_bad):
+        if said is not None and told and (not said.is_bad or (place.of(said) and _is_later(answer, said))):
             del words[answer.database, place.of(answer)]
+    for database in DATABASES:
+        if (said := words.get((database, ""))) is not None:
+            later = {place.of(one) for one in storage if one.database is database and _is_later(one, said)}
+            if later.issuperset(one.node for one in reports if one.database is database) and later:
+                del words[database, ""]  # each server was asked since
     found = []
     for report in reports:
         said = words.pop((report.database, report.node), None) if report.status is not None else None
@@ -66,6 +78,10 @@ def with_storage(
         found.append(replace(report, status=status) if status is not None else report)
     alone = ((node or "an unnamed node", db, said.words) for (db, node), said in words.items() if said.is_bad)
     return (*found, *(Report(node, db, None, f"status: {said}") for node, db, said in alone))
+
+
+def _is_later(one: Answer | StorageWords, other: StorageWords) -> bool:
+    return other.source.moment.order(one.source.moment) > 0
 
 
 def storage_untold(report: Report) -> bool:

@@ -3,15 +3,17 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from typing import NamedTuple
 
-from harness.cluster import DATABASES, Node, Pod, Remark
+from harness.cluster import CENTRAL, DATABASES, Node, Pod, Remark
+from harness.cluster.raft_status import has_no_cluster
 from harness.cluster.statements import Moment
 from harness.evidence.between import Between
-from harness.evidence.effects import NODES, PODS
+from harness.evidence.effects import NODES, NOTHING, PODS
 from harness.evidence.gathered import Gathered
 from harness.evidence.source import Source
+from harness.evidence.statuses import Answer
 
 LONGEST = 160
 """Most characters of a line that are shown."""
@@ -24,21 +26,32 @@ class Worth(NamedTuple):
     earlier: tuple[Between, ...]
 
 
-def worth(found: Gathered, nodes: Iterable[Node], pods: Iterable[Pod]) -> Worth:
+def worth(found: Gathered, nodes: Sequence[Node], pods: Sequence[Pod], overruled: Iterable[Answer]) -> Worth:
     """What ``found`` has between its looks, as far as it is about the databases, ``nodes`` or ``pods``. Findings tell
-    why a pod that is not Ready does not answer."""
+    why a pod that is not Ready does not answer. ``overruled``: errors of servers that their leader has heard since."""
     looks = {db.value: [one.source for one in found.answers if one.database is db and one.status] for db in DATABASES}
     looks |= {PODS: [one.source for one in found.pods], NODES: [one.source for one in found.nodes]}
     silent = {pod.name for pod in pods if not pod.ready}
     names = {name for node in nodes for name in (node.name, node.address)}.union(pod.name for pod in pods)
-    named = re.compile(rf"(?<![\w.-])(?:{'|'.join(map(re.escape, sorted(names))) or '(?!)'})(?![\w-]|\.\w)")
-    troubles = [one for one in found.troubles if one.pod not in silent and (one.ours or named.search(one.line))]
-    remarks, earlier = [], []
-    for one in (*found.changes, *troubles):
+    named = re.compile(rf"(?<![\w.-])(?:{'|'.join(map(re.escape, sorted(names))) or '(?!)'})(?![\w-]|\.\w)", re.ASCII)
+    troubles = [one for one in found.troubles if one.pod not in silent and (not one.about or named.search(one.about))]
+    for row in found.workloads if not silent and looks[PODS] else ():
+        if row.name == CENTRAL and row.ready < row.replicas:  # though all pods that are listed are Ready
+            troubles.append(Between(row.source, f"{CENTRAL} {row.ready}/{row.replicas}", frozenset({PODS})))
+    for answer in overruled:
+        parts = frozenset({answer.database.value})
+        troubles.append(Between(answer.source, answer.error, parts, lasts=has_no_cluster(answer.error)))
+    ready = {node.name for node in nodes if node.ready}
+    rows = (row for listing in found.nodes for row in listing.rows if not row.node.ready and row.node.name in ready)
+    remarks, earlier = [], [Between(row.source, f"{row.node.name} NotReady", NOTHING) for row in rows]
+    sound = [one.source for one in found.storage if not one.is_bad]
+    mended = (one for one in found.storage if one.of_anybody and one.is_bad and _is_followed(one.source, sound))
+    earlier += (Between(one.source, f"status: {one.words}", NOTHING) for one in mended)
+    for number, one in enumerate((*found.changes, *troubles)):
         old = [part for part, seen in looks.items() if part in one.parts and not _is_followed(one.source, seen)]
         old = [part for part in old if looks[part] or one.parts == {part}]
-        if old:
-            outdated = tuple(old) if one in found.changes else ()
+        if old or one.lasts:
+            outdated = tuple(old) if number < len(found.changes) else ()
             remarks.append(Remark(str(one.source), one.line[:LONGEST], outdated))
         else:
             earlier.append(one)

@@ -11,6 +11,7 @@ from harness.cluster import DATABASES, Database, MemberStatus
 from harness.cluster.raft_status import ErrorKind, StatusError, begins_line, classify_error, is_whole_line, parse
 from harness.errors import BadInput
 from harness.evidence.decorations import undecorated
+from harness.evidence.effects import databases
 from harness.evidence.sections import Asked, Section, asked
 from harness.evidence.source import Source
 from harness.evidence.wholeness import what_is_lost
@@ -61,13 +62,14 @@ class Answer:
 
 @dataclass(frozen=True, slots=True)
 class StorageWords:
-    """One server's answer to ``ovsdb-server/get-db-storage-status``."""
+    """One server's answer to ``ovsdb-server/get-db-storage-status``. ``of_anybody``: nothing tells which server's."""
 
     source: Source
     database: Database
     words: str
     pod: str
     host: str
+    of_anybody: bool = False
 
     @property
     def last(self) -> int:
@@ -219,17 +221,25 @@ def _joined(rows: list[str]) -> str:
 def _without_status(section: Section) -> Iterator[Answer | StorageWords]:
     told = asked(section)
     storage = any("storage-status" in word or word == "dbstatus" for word in told.words)
-    if told.database is None or not (storage or "status" in told.words or "cluster/status" in told.words):
+    if told.database is None and "status: ovsdb error" not in section.text:
         return
-    for number, raw in section.lines():
-        line = raw.strip()
-        source = section.source(number)
-        if storage and (found := _STORAGE.fullmatch(line)) is not None:
-            yield StorageWords(source, told.database, found[1], told.pod, told.host)
-            return
-        if (error := classify_error(line)) is not None and error.kind is not ErrorKind.OTHER:
-            yield Answer(source, told.database, None, line, told.pod, told.host)
-            return
+    lines = [(section.source(number), line.strip()) for number, line in section.lines()]
+    words = [(source, found[1]) for source, line in lines if (found := _STORAGE.fullmatch(line)) is not None]
+    if storage and told.database is not None and words:
+        source, worst = min(words, key=lambda one: one[1] == "ok")
+        yield StorageWords(source, told.database, worst, told.pod, told.host, of_anybody=len(words) > 1)
+        return
+    for source, said in words:
+        if said.startswith("ovsdb error"):  # in a loop, or without its command
+            names = databases(section.command)
+            yield from (
+                StorageWords(source, db, said, "", "", of_anybody=True) for db in DATABASES if db.value in names
+            )
+    if told.database is not None and (storage or "status" in told.words or "cluster/status" in told.words):
+        for source, line in lines:
+            if (error := classify_error(line)) is not None and error.kind is not ErrorKind.OTHER:
+                yield Answer(source, told.database, None, line, told.pod, told.host)
+                return
 
 
 def _named_storage(section: Section) -> Iterator[StorageWords]:
@@ -242,7 +252,9 @@ def _named_storage(section: Section) -> Iterator[StorageWords]:
             pod = heading[1]
         elif (found := _NAMED_STORAGE.fullmatch(line) or _CHECKED.fullmatch(line)) is not None:
             name = found["name"] if found.re is _NAMED_STORAGE else pod
-            yield StorageWords(section.source(number), Database(found["database"]), found["words"], name, name)
+            yield StorageWords(
+                section.source(number), Database(found["database"]), found["words"], name, name, not name
+            )
 
 
 def _named_errors(section: Section) -> Iterator[Answer]:

@@ -162,5 +162,5 @@ def test_the_plugins_check_of_every_pod(command: str) -> None:
 def test_of_two_checks_the_later_one_counts() -> None:
     asked = [f"$ kubectl ko nb dbstatus\nstatus: {words}\n" for words in (BAD, "ok")]
     assert not found(read(POD_TABLE, SB, f"{UNTOLD}{''.join(asked)}"))
-    assert not found(read(POD_TABLE, SB, f"{asked[0]}$ kubectl ko nb status\n{NB}"))
+    assert found(read(POD_TABLE, SB, f"{asked[0]}$ kubectl ko nb status\n{NB}")), "it may be another server's"
     assert [one.id for one in found(read(POD_TABLE, SB, UNTOLD, *asked))] == ["inconsistent-data"], "nobody knows"
