@@ -8,13 +8,14 @@ from collections.abc import Collection, Mapping, Sequence
 from dataclasses import asdict, dataclass
 from typing import Any, TypeGuard
 
-from harness.cluster import DATABASES, ClusterView, Workload, health
+from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Workload, health
 from harness.cluster.addresses import split_list
 from harness.cluster.forecast import Forecast
 from harness.cluster.preflight import Check
 from harness.errors import BadInput
 from harness.procedures.binding import Binding
-from harness.steps import AwaitVoter, MoveMonitor, RollNextPod, ScaleMonitor, SetEnv, Step, StopCentral, from_dict
+from harness.steps import AwaitVoter, MoveMonitor, Remove, RollNextPod, ScaleMonitor, SetEnv, Step, StopCentral
+from harness.steps.base import from_dict
 from harness.steps.clients import on_live_node
 
 API_VERSION = "ovnswap/v1"
@@ -108,9 +109,9 @@ class Plan:
         rows, now = self.forecast(view), Forecast.of(view)
         least = {db.value: min(now.of_database(db).margin, *(r.after[db.value] for r in rows[-1:])) for db in DATABASES}
         kept = (all(row.after[name] >= margin for name, margin in least.items()) for row in rows)
-        unknown = self._untold(view)
-        safe = safe_points(self.steps, unknown)
-        return (not unknown, *(one and held for one, held in zip(safe, kept, strict=True)))
+        unknown, apart = self._untold(view), self._is_apart(view)
+        safe = safe_points(self.steps, unknown, apart=apart)
+        return (not (unknown or apart), *(one and held for one, held in zip(safe, kept, strict=True)))
 
     def may_rest(self, view: ClusterView) -> bool:
         """Whether a cluster that this plan finds half-way may be left as it is.
@@ -120,7 +121,14 @@ class Plan:
         members = [frozenset(health.member_hosts(view, database)) for database in DATABASES]
         rows, now = self.forecast(view), Forecast.of(view)
         kept = all(not rows or now.of_database(db).margin >= rows[-1].after[db.value] for db in DATABASES)
-        return members[0] == members[1] and kept and not self._untold(view)
+        return members[0] == members[1] and kept and not self._untold(view) and not self._is_apart(view)
+
+    def _is_apart(self, view: ClusterView) -> bool:
+        """Whether no pod's NODE_IPS lists both a live member that the plan removes and some other live member."""
+        live = health.live_hosts(view, Database.SB)
+        lists = [{*split_list(pod.env.get("NODE_IPS", ""))} for pod in view.pods_of(CENTRAL) if pod.active]
+        leaving = [step.address for step in self.steps if isinstance(step, Remove) and step.address in live]
+        return any(lists) and any(not any({old, other} <= one for one in lists) for old in leaving for other in live)
 
     def _untold(self, view: ClusterView) -> frozenset[str]:
         """Members whom clients that write do not know, if the plan tells them."""
@@ -169,21 +177,26 @@ def unknown_to_writers(view: ClusterView) -> frozenset[str]:
     return frozenset(host for host in members if any(host not in listed for listed in lists))
 
 
-def safe_points(steps: Sequence[Step], unknown: Collection[str] = ()) -> tuple[bool, ...]:
+def safe_points(steps: Sequence[Step], unknown: Collection[str] = (), *, apart: bool = False) -> tuple[bool, ...]:
     """Whether the cluster may be left as it is after each step: a look changes nothing, so it is as safe to stop after
     it as after the change before it. While ovn-central is stopped no step is, nor while a server votes whom a client
-    that writes does not know; ``unknown`` are such members from before."""
+    that writes does not know; ``unknown`` are such members from before.
+
+    Nor is any while a newcomer votes and the leaver is still to be removed (``apart``: that is so from the beginning):
+    if they lead one database each, no ovn-northd reaches both leaders, and only a run keeps them together."""
     told = {step.workload: frozenset[str]() for step in steps if _tells_writer(step)}
     voters = {*unknown}
     found: list[bool] = []
     stopped = False
-    for step in steps:
+    kicked = max((number for number, step in enumerate(steps) if isinstance(step, Remove)), default=0)
+    for number, step in enumerate(steps):
         stopped = isinstance(step, StopCentral) or (stopped and not isinstance(step, AwaitVoter))
         if _tells_writer(step):
             told[step.workload] = frozenset(step.addresses)
         elif isinstance(step, RollNextPod) and step.newcomer:
             voters.add(step.newcomer)
-        known = all(map(voters.issubset, told.values()))
+            apart = True
+        known = all(map(voters.issubset, told.values())) and not (apart and number < kicked)
         safe = not stopped and known and step.safe_point and (not step.read_only or not found or found[-1])
         found.append(safe)
     return tuple(found)

@@ -11,6 +11,7 @@ import pytest
 from support_cli import LEAVER, SIM, complaint, ovnswap
 from support_cluster import Operators
 
+from harness.cluster import health
 from harness.commands import operate
 from harness.commands.control import Conditions, RunControl
 from harness.errors import ExitCode
@@ -49,6 +50,17 @@ def test_until_a_step_and_on_to_the_next_safe_point(until: str, after: int) -> N
     assert stopped_after(complaint(result)) == after
     assert "the cluster may be left like this" in complaint(result)
     assert result.stdout.startswith("stopped: ")
+
+
+def test_no_run_is_left_while_the_leaver_and_the_newcomer_could_lead_one_database_each(operators: Operators) -> None:
+    """Nothing would get from nb to sb, until somebody comes back."""
+    plan = make(Wanted("guarded", "replace", LEAVER, SPARE), operators.lab.view(), operators.lab.files)
+    titles = [step.title for step in plan.steps]
+    rolled, removed = titles.index("roll pod 1 of 4") + 1, titles.index("remove 172.18.0.4 from sb") + 1
+    assert stopped_after(complaint(ovnswap(*REPLACE, *SIM, "--until", str(rolled)))) == removed
+    operators.killed_at(rolled + 1, *REPLACE, "--yes")
+    assert operators.type("abort", "--yes").exit_code == ExitCode.OK
+    assert "172.18.0.4" not in health.all_member_hosts(operators.lab.view())
 
 
 def test_a_step_that_does_not_exist_is_refused_before_anything_is_done() -> None:
