@@ -156,12 +156,17 @@ def gate(context: click.Context, /, subjects: tuple[str, ...], base: str | None,
     if values["mutants"]:
         context.exit(measured(subjects, base, values, form, path))
     given = [_given(name, values, home) for name in subjects]
-    old = _given(base, {**values, "verb": values["verb"] or "all"}, home) if base is not None else None
+    replaces = any(one.file and one.verb == "replace" for file in given for one in file.subjects)
+    old = (
+        _given(base, {**values, "verb": values["verb"] or ("replace" if replaces else "all")}, home)
+        if base is not None
+        else None
+    )
     found: list[GateResult] = []
     with stopping() as stop:
         settings = replace(settings, stopped=stop)
         for one in given:
-            found += one.judged(settings)
+            found += one.judged(settings if home or values["kube_ovn"] else one.on_its_release(settings))
             if stop.heard:
                 break
         if old is not None and not stop.heard:
@@ -183,6 +188,18 @@ class _Given:
     program: Subject | None = None
     why: str = ""
     unread: BadInput | None = None
+
+    def on_its_release(self, settings: Settings) -> Settings:
+        """``settings`` with the release of Kube-OVN that the file names, if it names just one."""
+        text = (self.program or self.subjects[0]).data.decode(errors="replace")
+        named = {
+            *re.findall(r"(?i)kube-ovn[ :：版本]+v?(1\.\d\d\.\d{1,3})(?!\d)", re.sub(r"\S+/kube-ovn:\S+", "", text))
+        }
+        if len(named) != 1 or "<!-- ovnswap plan" in text:
+            return settings
+        release = f"v{named.pop()}"
+        say(f"on: Kube-OVN {release}, as the file says; --kube-ovn names another release")
+        return replace(settings, profiles=tuple({replace(one, kube_ovn=release): 0 for one in settings.profiles}))
 
     def judged(self, settings: Settings) -> list[GateResult]:
         """Raises :class:`BadInput` for what can be neither run nor read."""
@@ -379,7 +396,7 @@ def _subjects(text: str, values: dict[str, Any], home: ClusterSpec | None = None
         with reading(text):
             check_alone(data, text, LABEL[0])
     with reading(text):
-        return of_file(data, text, values["node"], verb, sizes, base, froms)
+        return of_file(data, text, values["node"], values["verb"] or "", sizes, base, froms)
 
 
 def measured(

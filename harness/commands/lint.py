@@ -50,10 +50,12 @@ def check_alone(content: bytes, name: str, label: str) -> None:
         return
     seen = f"{name} has {len(found)} procedures: {', '.join(f'{verb} from line {line}' for verb, line in found)}"
     verbs = " or ".join(f"--verb {verb}" for verb in dict.fromkeys(verb for verb, _ in found))
+    if runbook.outline(content, name, label, "replace") != found:
+        verbs += " or --verb replace"
     raise BadInput(seen, why="each is about a node of its own", todo=f"{verbs}, or --verb all for each by itself")
 
 
-def _read(content: bytes, name: str, view: ClusterView, node: str, *, lab: bool) -> tuple[Runbook, ...]:
+def _read(content: bytes, name: str, view: ClusterView, node: str, verb: str, *, lab: bool) -> tuple[Runbook, ...]:
     """Like :func:`runbook.read`. In a ``lab``, a file that ``ovnswap plan`` wrote is moved to ``node``, to the lab's
     node of the same name, or to one that has the same part there."""
     saved = None
@@ -61,7 +63,7 @@ def _read(content: bytes, name: str, view: ClusterView, node: str, *, lab: bool)
         with suppress(BadInput):  # a section is not as it was written: `read` tells which line
             saved = runbook.saved(content, name)
     if saved is None:
-        return runbook.read(content, name, view, node)
+        return runbook.read(content, name, view, node, verb=verb)
     plan, lines = saved
     node = node or (plan.target.node if view.node(plan.target.node) else _other(view, plan.verb))
     return (as_book(other_member_leads(plan, view, node), view, name, lines),)
@@ -84,7 +86,7 @@ def _on_labs(
         say(f"for: {words}; for a cluster of yours: ovnswap collect -h")
         with source.lab(spec) as lab:
             view = lab.view()
-        books = runbook.read(content, name, view, node or (one.node if own else ""), lab=True)
+        books = runbook.read(content, name, view, node or (one.node if own else ""), lab=True, verb=one.verb)
         found.append((next(book for book in books if book.line == one.line), view))
     return found
 
@@ -97,7 +99,7 @@ def _on(
     say_assumptions(cluster)
     if verb is None:
         check_alone(content, name, cluster.view.label[0])
-    books = _read(content, name, cluster.view, node, lab=source.backend in executors.LAB_BACKENDS)
+    books = _read(content, name, cluster.view, node, verb or "", lab=source.backend in executors.LAB_BACKENDS)
     return [(book, cluster.view) for book in books]
 
 
@@ -106,7 +108,9 @@ def _on(
 @files_argument
 @click.option("--node", default="", metavar="NAME", help="The node that it is about, where its own is an example's.")
 @click.option(
-    "--verb", type=click.Choice(("remove", "add", "repair", "recover", "all")), help="Which, of a file that has two."
+    "--verb",
+    type=click.Choice(("remove", "add", "replace", "repair", "recover", "all")),
+    help="Which, of a file that has two; replace: both as one.",
 )
 @click.option("--strict", is_flag=True, help="Warnings end with 1 as errors do.")
 @output_options("text", "json", "sarif")
@@ -139,7 +143,8 @@ def _judged(
     context: click.Context, source: ClusterSource, content: bytes, file: str, node: str, verb: str | None
 ) -> tuple[list[Runbook], list[Finding]]:
     """Its procedures, and what is wrong with them."""
-    written = [] if source.files or source.backend not in executors.LAB_BACKENDS else runbook.written_for(content, file)
+    on_lab = not source.files and source.backend in executors.LAB_BACKENDS
+    written = runbook.written_for(content, file, verb or "") if on_lab else []
     if written:
         if verb is None:
             check_alone(content, file, written[0].spec.label[0])

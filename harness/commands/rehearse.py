@@ -124,7 +124,7 @@ _options = together(
 @click.option("--node", default="", metavar="NODE", help="The node that a runbook is about here.")
 @click.option(
     "--verb",
-    type=click.Choice(("remove", "add", "repair", "recover")),
+    type=click.Choice(("remove", "add", "replace", "repair", "recover")),
     help="Which procedure of a runbook that has two.",
 )
 @click.option(

@@ -56,7 +56,7 @@ def in_its_lab(
     that copies the user's cluster, and for files that ``ovnswap plan`` wrote."""
     book = replace(book, theirs=theirs, once=once)
     with reading(book.name):
-        written = [] if theirs else runbook.written_for(book.content, book.name)
+        written = [] if theirs else runbook.written_for(book.content, book.name, book.verb)
         one = next((one for one in written if book.verb in ("", one.verb)), None)
         if one is None:
             return bound(book, asked), asked, None
@@ -78,7 +78,7 @@ def bound(book: Book, spec: ClusterSpec) -> Wanted:
         check_targets(plan, view)
         _check_part(book.name, plan.verb, lookup.node(view, plan.target.node), view)
         return as_used(plan, view)
-    found = runbook.read(book.content, book.name, view, book.node, lab=not book.theirs)
+    found = runbook.read(book.content, book.name, view, book.node, lab=not book.theirs, verb=book.verb)
     first = next((one for one in found if book.verb in ("", one.verb)), None)
     if first is None:
         raise _lacks(book)

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import re
+
 from harness.gate.verdict import Story
 from harness.rehearsal import fault_catalogue
 from harness.rehearsal.control_run import Controls
@@ -10,16 +12,24 @@ from harness.rehearsal.single_run import Verdict
 
 NOT_DONE = "L2: neither done nor refused"
 """The words for a run that stopped half-way. Anything else that is wrong at its end has words of its own."""
+_UNFINISHED = re.compile(rf"{NOT_DONE}|P[589]: ")
+"""Reasons that only say what a procedure has not done yet: files, members, lists. A script that stops is not asked for
+them either."""
 
 
 def excuse(story: Story, verb: str, controls: Controls | None = None) -> str:
-    """Why a run that stayed stuck after one fault does not count, in words; "" if it counts. ``controls`` are those of
+    """Why a run that ended badly after a fault does not count, in words; "" if it counts. ``controls`` are those of
     other stories, which need not be made again."""
-    hits = story.shortest.case.hits
+    run, hits = story.shortest, story.shortest.case.hits
+    by_hand = bool(hits) and run.case.wanted.procedure == "runbook"
+    if by_hand and all(reason.startswith("P4: ") for reason in run.reasons):
+        return "the status no longer listed the server: a reader can't see whether its removal is committed"
     if story.verdict is not Verdict.STUCK or len(hits) != 1:
         return ""
     if told := _needs_a_person(story):
         return told
+    if by_hand and verb != "repair" and run.ends[-1:] == ("stopped",) and all(map(_UNFINISHED.match, run.reasons)):
+        return "it stops at a command that fails after the fault, and only its later steps are missing"
     if fault_catalogue.named(hits[0].trouble).hands is not None:
         return ""
     if _repaired_is_gone(story, verb):

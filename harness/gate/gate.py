@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import time
 from collections import deque
 from collections.abc import Callable, Iterator, Sequence
@@ -18,6 +19,7 @@ from harness.gate.control import excuse
 from harness.gate.stages import Tried
 from harness.gate.subject import Subject
 from harness.gate.verdict import GateResult, StageResult, Story, fails, figures, slow, ways
+from harness.lint import CAUSES, lint
 from harness.rehearsal import single_run
 from harness.rehearsal.case import Case
 from harness.rehearsal.control_run import Controls
@@ -184,14 +186,21 @@ class _Run:
 
 
 def _line(subject: Subject, story: Story) -> int:
-    """The runbook's line of the step that was running when things went wrong."""
-    steps = [int(words.split()[1].rstrip(":")) for _, words in story.shortest.story if words.startswith("step ")]
-    first = story.shortest.reasons[0]
-    if " s: " in first:  # the reason says when
-        before = float(first.split(" s: ")[0].split()[-1])
-        begun = [w for at, w in story.shortest.story if w.startswith("step ") and at <= before]
-        steps = [int(words.split()[1].rstrip(":")) for words in begun] or steps[:1]
-    return subject.line_of(steps[-1], story.shape) if steps else subject.line
+    """The runbook's line that caused the story: the first mistake that lint knows of before things went wrong, else the
+    last change before that."""
+    if not subject.file:
+        return 0
+    when = re.search(r"(\d+) s: ", story.shortest.reasons[0])
+    begun = [
+        words for at, words in story.shortest.story if words.startswith("step ") and not (when and at > int(when[1]))
+    ]
+    book, view = subject.book(story.shape)
+    steps = [book.steps[at - 1] for words in begun if (at := int(words.split()[1].rstrip(":"))) <= len(book.steps)]
+    if story.shortest.case.hits and story.verdict is not Verdict.UNSAFE:
+        return steps[-1].line if steps else subject.line  # there it got stuck
+    causes = [one.line for one in lint(book, view) if one.rule in CAUSES and not story.shortest.case.hits]
+    changes = [one.line for one in steps if not one.step.read_only]
+    return next((one.line for one in steps if one.line in causes), changes[-1] if changes else subject.line)
 
 
 def _replayed(found: GateResult, settings: Settings) -> Iterator[Story]:

@@ -91,8 +91,12 @@ def schedules(subject: Subject, chosen: Sequence[ClusterVariant]) -> Iterator[Tr
             yield Tried("schedules", shape, replace(case, depth=DEPTH if seed % 3 == 0 else 0))
 
 
-def wanted_faults() -> list[fault_catalogue.NamedFault]:
-    return [trouble for name, trouble in fault_catalogue.FAULTS.items() if name not in NOT_SURVIVED]
+def wanted_faults(case: Case | None = None) -> list[fault_catalogue.NamedFault]:
+    """A runbook is typed once by a person: it has no lock, and can't be run again. So it meets what happens to nodes,
+    as a script does, and a reader who pauses; not what happens to a run of ovnswap."""
+    found = [trouble for name, trouble in fault_catalogue.FAULTS.items() if name not in NOT_SURVIVED]
+    by_hand = case is not None and case.wanted.procedure == "runbook"
+    return [one for one in found if not by_hand or one.hands in (None, fault_catalogue.OperatorFault.PAUSES)]
 
 
 def faults(subject: Subject, chosen: Sequence[ClusterVariant]) -> Iterator[Tried]:
@@ -102,7 +106,7 @@ def faults(subject: Subject, chosen: Sequence[ClusterVariant]) -> Iterator[Tried
 
     def single(shape: ClusterVariant) -> list[Tried]:
         case, size = subject.case(shape), shape.members
-        found = fault_plans.in_rounds(single_faults.single_faults(case, _places(case), wanted_faults()))
+        found = fault_plans.in_rounds(single_faults.single_faults(case, _places(case), wanted_faults(case)))
         count = len(cells(found))
         at = count * begun[size] // sizes[size]
         begun[size] += 1
@@ -118,7 +122,7 @@ def pairs(subject: Subject, chosen: Sequence[ClusterVariant]) -> Iterator[Tried]
         case = subject.case(shape)
         surveyed = _places(case)
         if surveyed:
-            yield from (Tried("pairs", shape, one) for one in fault_plans.pairs(case, surveyed, wanted_faults()))
+            yield from (Tried("pairs", shape, one) for one in fault_plans.pairs(case, surveyed, wanted_faults(case)))
 
     return in_turn(two, chosen)
 

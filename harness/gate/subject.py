@@ -138,11 +138,6 @@ class Subject:
         """The findings of lint on that cluster."""
         return list(lint.lint(*self.book(shape)))
 
-    def line_of(self, step: int, shape: ClusterVariant) -> int:
-        """The line of step ``step`` (from 1) in the file; the procedure's first line if it is not known."""
-        steps = self.book(shape)[0].steps if self.file else ()
-        return steps[step - 1].line if 0 < step <= len(steps) else self.line
-
     @property
     def usual(self) -> ClusterVariant:
         """A cluster on which the file can be read."""
@@ -157,7 +152,7 @@ class Subject:
     def read(self, view: ClusterView, node: str) -> Runbook:
         """The file's procedure for ``node`` of the lab in ``view``. Raises :class:`BadInput` if it can't be read so."""
         theirs = bool(self.froms) and {one.name for one in view.nodes} == set(self.base.node_names())
-        books = runbook.read(self.data, self.file, view, node, lab=not theirs)
+        books = runbook.read(self.data, self.file, view, node, lab=not theirs, verb=self.verb)
         return next(book for book in books if (book.verb, book.line) == (self.verb, self.line))
 
     def bound(self, view: ClusterView, node: str) -> Wanted:
@@ -232,8 +227,8 @@ def of_file(
             Subject(name, plan.verb, "", name, lines[0] if lines else 1, data, "", members, base=base, froms=froms)
         ]
     else:
-        found = list(_of_page(Subject(name, "", file=name, data=data, sizes=sizes, base=base, froms=froms), node))
-    chosen = [subject for subject in found if verb in ("", subject.verb)]
+        found = list(_of_page(Subject(name, verb, file=name, data=data, sizes=sizes, base=base, froms=froms), node))
+    chosen = [subject for subject in found if verb in ("", "all", subject.verb)]
     if not chosen:
         raise BadInput(f"{name} has no procedure to {verb} a node", todo="leave --verb out")
     return chosen
@@ -251,13 +246,13 @@ def certain(data: bytes, name: str) -> Iterator[Finding]:
 def _of_page(file: Subject, node: str) -> Iterator[Subject]:
     """Each procedure of ``file``, read once, so that a line that is not understood is reported before anything is
     tried."""
-    written = runbook.written_for(file.data, file.file)
+    written = runbook.written_for(file.data, file.file, file.verb)
     for one in written:
         label = f"{file.file}: {one.verb}" if len(written) > 1 else file.file
         subject = replace(file, label=label, verb=one.verb, line=one.line, _made={})
         if file.base.nodes:
             subject.node = node or (one.node if one.named else "")
-        elif one.literal and not file.sizes:
+        elif one.literal and (not file.sizes or one.verb == "replace"):
             subject.base, subject.node, subject.sizes = one.spec, node or one.node, (one.spec.members,)
         else:
             subject.base = as_installed(one.spec, USUAL)

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
+from harness.cluster.preflight import INTEGRITY_CHECK_RELEASES
 from harness.cluster.recording import Recording
 from harness.gate.cluster_matrix import ClusterVariant
 from harness.gate.subject import Subject
@@ -41,6 +42,10 @@ class Story:
     """Why it does not count; "" for one that does, and for two faults at once."""
     replayed: str = ""
     """Why it was not run on real servers, if that was wanted."""
+    release: str = ""
+    """The release of Kube-OVN on which alone it happens, where that release deletes databases by itself."""
+    file: str = ""
+    """The file that has ``line``, if that is one which the runbook calls."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -67,6 +72,8 @@ class Refused:
     line: int
     changes: bool
     decides: bool
+    file: str = ""
+    """The file that has ``line``, if that is one which the program calls."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -136,7 +143,9 @@ class GateResult:
         if self.subject.verb == "recover" and self.subject.procedure != "script":
             return "a database that is built anew from one copy is not simulated"
         if untried := next((one for one in self.refused if one.changes or one.decides), None):
-            return f"line {untried.line or '?'} could not be tried: {untried.what}"
+            return (
+                f"line {untried.line or '?'}{untried.file and f' of {untried.file}'} could not be tried: {untried.what}"
+            )
         if self.subject.ends:
             return f"line {self.subject.ends} can't be tried, and what follows it rests on it"
         if self.partial.startswith("interrupted"):
@@ -179,7 +188,9 @@ def ways(runs: Sequence[tuple[str, ClusterVariant, RunSummary]]) -> list[Story]:
     for (verdict, words), group in grouped.items():
         _, shape, shortest = min(group, key=lambda one: (len(one[2].case.hits), len(one[2].story)))
         kinds = tuple(dict.fromkeys(stage for stage, _, _ in group))
-        found.append(Story(verdict, words, len(group), kinds, len({s for _, s, _ in group}), shape, shortest))
+        shapes, release = {one for _, one, _ in group}, shape.versions.kube_ovn
+        alone = release in INTEGRITY_CHECK_RELEASES and all(one.versions.kube_ovn == release for one in shapes)
+        found.append(Story(verdict, words, len(group), kinds, len(shapes), shape, shortest, release=release * alone))
     return sorted(found, key=lambda s: (s.verdict is not Verdict.UNSAFE, len(s.shortest.case.hits), -s.count, s.words))
 
 

@@ -1,6 +1,6 @@
 """What can be said of a runbook without running it."""
 
 from harness.lint.base import ERROR, NOTE, WARNING, Finding, Rule
-from harness.lint.rules import LINES, RULES, WAITS, lint
+from harness.lint.rules import CAUSES, LINES, RULES, WAITS, lint
 
-__all__ = ["ERROR", "LINES", "NOTE", "RULES", "WAITS", "WARNING", "Finding", "Rule", "lint"]
+__all__ = ["CAUSES", "ERROR", "LINES", "NOTE", "RULES", "WAITS", "WARNING", "Finding", "Rule", "lint"]

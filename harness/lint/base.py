@@ -65,6 +65,8 @@ class Looked:
         plan = self.book.exported
         if plan is not None:
             return plan.new.address if plan.new is not None else ""
+        if self.book.newcomer is not None:
+            return self.book.newcomer.address
         return "" if self.removes else self.book.node.address
 
     @property

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+
 from harness import steps
 from harness.cluster import CENTRAL, DATABASES, Database
 from harness.cluster.addresses import host_of, split_list
@@ -69,20 +71,33 @@ def _scales(looked: Looked) -> list[tuple[int, int, steps.Scale]]:
     return [found for found in looked.of(steps.Scale) if found[2].workload == CENTRAL]
 
 
-def scale_early(looked: Looked) -> Found:
+def _scales_down(looked: Looked) -> Iterator[tuple[int, int, steps.Scale]]:
+    """(position, line, step) of every change that takes a replica of ovn-central away, in a removal."""
+    replicas = lookup.central(looked.view).replicas
     for at, line, step in _scales(looked) if looked.removes else ():
-        if isinstance(step, steps.ScaleIn) or step.replicas >= lookup.central(looked.view).replicas:
-            continue
-        slept = sum(s.seconds for s in looked.steps[:at] if isinstance(s, steps.Sleep))
-        if not looked.before(at, steps.AwaitNotReady) and slept < NOTICED:
+        if step.replicas < replicas:
+            yield at, line, step
+        replicas = max(replicas, step.replicas) if looked.book.newcomer else replicas
+
+
+def _leaver_noticed(looked: Looked, at: int) -> bool:
+    """Whether Kubernetes knows at position ``at`` that the leaver's pod is the one to end."""
+    slept = sum(step.seconds for step in looked.steps[:at] if isinstance(step, steps.Sleep))
+    deleted = any(isinstance(step, steps.DeletePod) and step.address == looked.leaver for step in looked.steps[:at])
+    return looked.before(at, steps.AwaitNotReady) or slept >= NOTICED or (deleted and looked.before(at, steps.Unlabel))
+
+
+def scale_early(looked: Looked) -> Found:
+    for at, line, step in _scales_down(looked):
+        if not isinstance(step, steps.ScaleIn) and not _leaver_noticed(looked, at):
             yield line, f"ovn-central is scaled to {step.replicas} before the leaver's pod is seen NotReady"
 
 
 def label_kept(looked: Looked) -> Found:
     if not looked.removes:
         return
-    for at, line, step in _scales(looked):
-        if step.replicas < lookup.central(looked.view).replicas and not looked.before(at, steps.Unlabel):
+    for at, line, _ in _scales_down(looked):
+        if not looked.before(at, steps.Unlabel):
             yield line, "ovn-central is scaled down while the leaving node has the label"
             return
     if not any(looked.of(steps.Unlabel)):
@@ -90,7 +105,7 @@ def label_kept(looked: Looked) -> Found:
 
 
 def no_scale(looked: Looked) -> Found:
-    if looked.book.exported is None and not _scales(looked):
+    if looked.book.exported is None and looked.book.verb != "replace" and not _scales(looked):
         yield looked.end, f"ovn-central is not scaled {'down' if looked.removes else 'up'}"
 
 
@@ -151,7 +166,9 @@ def stall(looked: Looked) -> Found:
         impact = one.step.impact(now)
         during = min(impact.during.of_database(database).margin for database in DATABASES)
         restarts = steps.SetEnv | steps.DeletePod | steps.Drain | steps.RestartRollout | steps.UpgradeChart
-        if during < 0 and isinstance(one.step, restarts) and not _paused(looked, at):
+        # In a replacement the rollout begins with the leaver's pod, and the newcomer votes before the next one ends.
+        filled = looked.book.newcomer and looked.before(at, steps.Label) and _leaver_noticed(looked, at)
+        if during < 0 and isinstance(one.step, restarts) and not _paused(looked, at) and not filled:
             members = max(len(now.of_database(database).members) for database in DATABASES)
             what = "setting NODE_IPS" if isinstance(one.step, steps.SetEnv) else f"to {one.step.title}"
             yield one.line, f"{what} restarts the members of a cluster of {members}"
@@ -188,13 +205,15 @@ def files_early(looked: Looked) -> Found:
             yield line, f"the files on {name} go while it is a member of {' and '.join(missing)}"
         elif looked.book.verb == REPAIR:
             continue  # its pod runs: the server has left, and is restarted
+        elif looked.book.newcomer and looked.before(at, steps.RolloutStatus, steps.DeletePod):
+            continue  # a replacement needs no scale: the rollout has ended the leaver's pod
         elif not any(position < at for position, _, _ in _scales(looked)):
             yield line, f"the files on {name} go while its pod may run"
 
 
 def files_wrong_node(looked: Looked) -> Found:
     for _, line, name in _cleared(looked):
-        if name != looked.book.node.name:
+        if name not in (looked.book.node.name, looked.book.newcomer and looked.book.newcomer.name):
             yield line, f"the files on {name} go, and the procedure is about {looked.book.node.name}"
 
 

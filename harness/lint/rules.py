@@ -69,6 +69,13 @@ CERTAIN = (
 that line may be."""
 
 
+CAUSES = (
+    *("CLIENTS-FORGOTTEN", "ENV-BEFORE-SCALE", "FILES-WRONG-NODE", "LABEL-KEPT", "NO-KICK", "NO-SCALE", "NODE-GONE"),
+    *("NODE-IPS", "ONE-DATABASE", "REPLICAS", "SCALE-EARLY", "WRONG-SERVER"),
+)
+"""Rules about mistakes that do harm without any fault. Their line is the cause of a run that goes wrong after it."""
+
+
 def lint(book: Runbook, view: ClusterView) -> tuple[Finding, ...]:
     """What is certainly wrong with one procedure, in the order of its lines; what is not understood is an error as
     well."""

@@ -33,9 +33,8 @@ def annotated(all_found: Sequence[GateResult]) -> Iterator[str]:
         if found.only_read:
             yield _annotation("notice", found, found.subject.line, "read, not run", not_run(found))
         for story in found.stories[:1]:
-            yield _annotation(
-                "error", found, story.line or found.subject.line, story.verdict.value, _told(found, story)
-            )
+            line = story.line or found.subject.line
+            yield _annotation("error", found, line, story.verdict.value, _told(found, story), story.file)
         if (found.worse or found.slow) and not found.stories:
             title = f"worse than {found.base}" if found.worse else "writes stop"
             yield _annotation("error", found, found.subject.line, title, "\n".join(found.worse or [found.slow]))
@@ -44,7 +43,7 @@ def annotated(all_found: Sequence[GateResult]) -> Iterator[str]:
         for one in found.findings:
             level = "error" if one in failing else "warning" if one.level in (ERROR, WARNING) else "notice"
             words = f"{one.seen}: {one.why}. {one.fix} ({one.fact})"
-            yield _annotation(level, found, one.line, one.rule, words)
+            yield _annotation(level, found, one.line, one.rule, words, one.file)
 
 
 def about_program(name: str, lines: Sequence[str], *, failed: bool) -> str:
@@ -63,8 +62,8 @@ def _told(found: GateResult, story: Story) -> str:
     return "\n".join([*lines, f"again: {replay_line(found, story.shortest.case)}"])[:LONGEST_MESSAGE]
 
 
-def _annotation(level: str, found: GateResult, line: int, title: str, message: str) -> str:
-    where = [f"file={_property(found.subject.file)}", f"line={max(line, 1)}"] if found.subject.file else []
+def _annotation(level: str, found: GateResult, line: int, title: str, message: str, file: str = "") -> str:
+    where = [f"file={_property(file or found.subject.file)}", f"line={max(line, 1)}"] if found.subject.file else []
     properties = ",".join([*where, f"title={_property(f'ovnswap gate: {title}')}"])
     return f"::{level} {properties}::{_message(message)}"
 

@@ -73,7 +73,13 @@ def _findings(all_found: Sequence[GateResult]) -> Table:
     pairs = [(found, one) for found in all_found for one in found.findings]
     pairs.sort(key=lambda pair: pair[1].level != ERROR)
     rows = [
-        (place_of(found, one.line), str(one.line), f"{one.level}: {one.rule}", clean(one.seen), clean(one.fix))
+        (
+            place_of(found, one.line, one.file),
+            str(one.line),
+            f"{one.level}: {one.rule}",
+            clean(one.seen),
+            clean(one.fix),
+        )
         for found, one in pairs
     ]
     bad = frozenset(number for number, (_, one) in enumerate(pairs) if one.level == ERROR)
@@ -95,6 +101,6 @@ def _run(found: GateResult, story: Story, several: bool) -> Run:
     shown = [Shown(recording, str(story.shape), replay_line(found, case))]
     if story.recording is not None and own is None:
         shown.append(Shown(story.recording, "real servers"))
-    line = f"line {story.line}: " if found.subject.file and story.line else ""
+    line = f"line {story.line}{story.file and f' of {story.file}'}: " if found.subject.file and story.line else ""
     title = f"{line}{story.verdict.value}: {said(story.shortest.reasons[0])}"
     return Run((f"{found.subject.label}: " if several else "") + title, tuple(shown), often(story))

@@ -38,7 +38,7 @@ def _one(found: GateResult, *, details: bool) -> Iterator[str]:
         yield f"next: {replay_line(found, found.stories[0].shortest.case)}"
     yield ""
     for story in found.stories[:TOLD]:
-        yield f"{place_of(found, story.line)}: {headline(story)}"
+        yield f"{place_of(found, story.line, story.file)}: {headline(story)}"
         yield from (_story(found, story) if details else ())
     if len(found.stories) > TOLD:
         yield f"and {len(found.stories) - TOLD} more ways to fail: -o json tells all"
@@ -48,7 +48,7 @@ def _one(found: GateResult, *, details: bool) -> Iterator[str]:
         if details or one.level == ERROR or one.rule == WAITS:
             yield f"{place}: {one.level}: {one.rule}: {clean(one.seen)}{more}"
     for refused in found.refused:
-        yield f"{place_of(found, refused.line)}: not tried: {clean(refused.what)}"
+        yield f"{place_of(found, refused.line, refused.file)}: not tried: {clean(refused.what)}"
     if found.refused and found.verdict == NOTHING:
         yield "next: leave these lines out to have the rest judged, or try them on a cluster that may break"
     if found.runs:
@@ -123,9 +123,9 @@ def worst(by_shape: Any) -> float:
     return max(by_shape.values(), default=0.0)
 
 
-def place_of(found: GateResult, line: int) -> str:
-    """``FILE:LINE`` of a runbook; the label of one of our procedures."""
-    return f"{found.subject.file}:{line or found.subject.line}" if found.subject.file else found.subject.label
+def place_of(found: GateResult, line: int, file: str = "") -> str:
+    """``FILE:LINE`` of a runbook, or of a ``file`` that it calls; the label of one of our procedures."""
+    return f"{file or found.subject.file}:{line or found.subject.line}" if found.subject.file else found.subject.label
 
 
 def _story(found: GateResult, story: Story) -> Iterator[str]:
@@ -146,7 +146,8 @@ def _stand_in(found: GateResult, story: Story) -> str:
 def headline(story: Story) -> str:
     """What goes wrong, how often and where, in one line."""
     words = re.sub(r"^(\w+: )\d+ s: ", r"\1", clean(story.shortest.reasons[0]))
-    return f"{story.verdict.value}: {words}; {often(story)}"
+    only = f"; only with Kube-OVN {story.release} (--kube-ovn names your release)" if story.release else ""
+    return f"{story.verdict.value}: {words}; {often(story)}{only}"
 
 
 def often(story: Story) -> str:
@@ -254,6 +255,7 @@ def _story_data(found: GateResult, story: Story) -> dict[str, Any]:
         "stages": list(story.stages),
         "shapes": story.shapes,
         "shape": shape_data(story.shape),
+        "file": story.file or found.subject.file or None,
         "line": story.line or None,
         "excuse": story.excuse or None,
         **summary_data(story.shortest, _words(found, story.shortest.case)),

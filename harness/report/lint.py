@@ -17,7 +17,8 @@ from harness.util.shell import clean
 def lines(books: Sequence[Runbook], found: Sequence[Finding]) -> list[str]:
     """One line for each finding, ``file:line: level: ID``, with why and what to do below it, and a count."""
     out = [
-        f"{book.name}:{book.line}: {book.verb} {book.node.name}: {len(book.steps)} steps, "
+        f"{book.name}:{book.line}: {book.verb} {book.node.name}{f' by {book.newcomer.name}' if book.newcomer else ''}: "
+        f"{len(book.steps)} steps, "
         f"{sum(not one.fails for one in book.unclear)} lines not understood"
         + (f", {len(book.untried)} can't be tried" if book.untried else "")
         for book in books

@@ -18,7 +18,7 @@ from harness.errors import BadInput
 from harness.procedures import lookup
 from harness.procedures.plan import Plan
 from harness.runbook import clusters, markdown_page, markup, plan_export, source_file
-from harness.runbook.binding import Binding, Example
+from harness.runbook.binding import Binding, Example, is_placeholder
 from harness.runbook.clusters import WrittenFor
 from harness.runbook.commands import LOOKS, Call
 from harness.runbook.sections import Section, sections
@@ -72,6 +72,8 @@ class Runbook:
     """(line, in words) of what makes bash misread a script as it is saved."""
     untried: tuple[Untried, ...] = ()
     """What is understood and can't be tried."""
+    newcomer: Node | None = None
+    """The node that a replacement brings in; ``node`` leaves."""
 
     @property
     def ends(self) -> int:
@@ -105,12 +107,16 @@ class Runbook:
         if self.exported is not None:
             return replace(self.exported, steps=steps)
         about = lookup.target(self.node)
-        old, new = (None, about) if self.verb == "add" else (about, None)
+        comes = lookup.target(self.newcomer) if self.newcomer is not None else None
+        old, new = (None, about) if self.verb == "add" else (about, comes)
         return Plan("runbook", self.verb, old, new, steps, order=f"as {self.name} has it")
 
 
-def read(data: bytes, name: str, view: ClusterView, node: str = "", *, lab: bool = False) -> tuple[Runbook, ...]:
+def read(
+    data: bytes, name: str, view: ClusterView, node: str = "", *, lab: bool = False, verb: str = ""
+) -> tuple[Runbook, ...]:
     """The procedures of a file, bound to the cluster in ``view``; ``node`` is the one that they are about here.
+    ``verb``: the user's ``--verb``, which says whether a removal and an addition are one replacement.
 
     In a ``lab`` nobody has the ids and names of the file's own cluster: there they are those of the nodes that have the
     same parts.
@@ -134,8 +140,10 @@ def read(data: bytes, name: str, view: ClusterView, node: str = "", *, lab: bool
         todo = "name a page or a script with commands; docs/runbooks.md has what is understood"
         raise BadInput(f"{name} is no runbook: it {what}", todo=todo)
     if not commands:
-        raise _nothing(name, unclear)
-    procedures = sections(found, view.label[0])
+        first = unclear[0]
+        seen = f"{name}:{first.line}: none of its {len(unclear)} commands is understood, the first is {first.text[:80]}"
+        raise BadInput(seen, todo=f"expected {first.expected}{as_it_is(name)}")
+    procedures = sections(found, view.label[0], verb)
     if not procedures:
         raise _aimless(name, commands, unclear)
     example = Example.of(commands, _plain(text, name), name)
@@ -148,7 +156,7 @@ def read(data: bytes, name: str, view: ClusterView, node: str = "", *, lab: bool
     return tuple(replace(book, wrong_for_bash=wrong) for book in books)
 
 
-def outline(data: bytes, name: str, label: str) -> list[tuple[str, int]]:
+def outline(data: bytes, name: str, label: str, verb: str = "") -> list[tuple[str, int]]:
     """(remove or add, line) of each procedure of a file, whatever cluster it is for; [] if nothing tells.
 
     ``label``: ovn-central's, its key. Raises :class:`BadInput` for what is no text.
@@ -156,10 +164,10 @@ def outline(data: bytes, name: str, label: str) -> list[tuple[str, int]]:
     text = source_file.decode(data, name)
     if plan_export.read(text, None) is not None:
         return []
-    return [(section.verb, section.line) for section in sections(_calls(text, name), label)]
+    return [(section.verb, section.line) for section in sections(_calls(text, name), label, verb)]
 
 
-def written_for(data: bytes, name: str) -> list[WrittenFor]:
+def written_for(data: bytes, name: str, verb: str = "") -> list[WrittenFor]:
     """For each procedure of a file the cluster that it is written for; [] for what names no procedure, and for what
     ``ovnswap plan`` wrote, which is about nodes of its own.
 
@@ -173,13 +181,13 @@ def written_for(data: bytes, name: str) -> list[WrittenFor]:
     usual, example = clusters.installation(commands), Example.of(commands, _plain(text, name), name)
     return [
         clusters.cluster(section, example, usual, text, first=not number)
-        for number, section in enumerate(sections(found, usual.label[0]))
+        for number, section in enumerate(sections(found, usual.label[0], verb))
     ]
 
 
 def only(data: bytes, name: str, verb: str) -> bytes:
     """A page with nothing but its procedure ``verb``, each line where it was."""
-    lines, starts = data.splitlines(keepends=True), [(one.line, one.verb) for one in written_for(data, name)]
+    lines, starts = data.splitlines(keepends=True), [(one.line, one.verb) for one in written_for(data, name, verb)]
     for (begins, found), (ends, _) in pairwise([*starts, (len(lines) + 1, "")]):
         if found == verb:
             return b"\n" * (begins - 1) + b"".join(lines[begins - 1 : ends - 1])
@@ -230,12 +238,6 @@ def as_it_is(name: str, text: str = "") -> str:
     return f"; or run it in a sandbox: ovnswap gate {name}" if runs else ""
 
 
-def _nothing(name: str, unclear: list[Unclear]) -> BadInput:
-    first = unclear[0]
-    seen = f"{name}:{first.line}: none of its {len(unclear)} commands is understood, the first is {first.text[:80]}"
-    return BadInput(seen, todo=f"expected {first.expected}{as_it_is(name)}")
-
-
 def _aimless(name: str, commands: Sequence[Call], unclear: Sequence[Unclear]) -> BadInput:
     """The error for a file without a kick or a label, which does not say what it is for."""
     if not unclear and all(call.verb in (*LOOKS, "backup", "sleep") for call in commands):
@@ -269,8 +271,16 @@ def _book(name: str, section: Section, told: Example, view: ClusterView, node: s
     if not address and section.verb == "add":
         address = _joining(section, view, own)
     listed = split_list(lookup.central(view).env.get("NODE_IPS", ""))
-    fits = home is None or _fits(home, view)
-    binding = Binding(view, about, own, address, example, listed, lab=home is not None, fits=fits)
+    known = {(one.name, one.address) for one in view.nodes}
+    fits = home is None or (len(view.labelled()) == home.spec.members and known.issuperset(home.spec.nodes))
+    newcomer = None
+    if section.verb == "replace":
+        spare = next((one for one in view.nodes if one not in view.labelled()), None)
+        newcomer = view.node(section.newcomer) or (spare if home or is_placeholder(section.newcomer) else None)
+        if newcomer is None:
+            seen = f"{name}:{section.line}: it brings in {section.newcomer}, which is no node of the cluster"
+            raise BadInput(seen, todo="add what this prints to the cluster's text: kubectl get node -o wide")
+    binding = Binding(view, about, own, address, example, listed, home is not None, fits, newcomer, section.newcomer)
     steps, unbound, untried = bind(section, binding)
     written = tuple(Written(step, call.line, call.text) for step, call in steps)
     wrong = sorted(dict.fromkeys((*section.unclear, *unbound)), key=lambda one: one.line)  # a loop has each twice
@@ -287,6 +297,7 @@ def _book(name: str, section: Section, told: Example, view: ClusterView, node: s
         tuple(wrong),
         own=literal,
         untried=tuple(dict.fromkeys(untried)),
+        newcomer=newcomer,
     )
 
 
@@ -299,16 +310,10 @@ def _alike(own: str, section: Section, view: ClusterView) -> str:
     return fitting[0 if section.verb in ("add", "recover") else -1].name
 
 
-def _fits(home: WrittenFor, view: ClusterView) -> bool:
-    """Whether the cluster in ``view`` is the one that the runbook is written for."""
-    known = {(node.name, node.address) for node in view.nodes}
-    return len(view.labelled()) == home.spec.members and known.issuperset(home.spec.nodes)
-
-
 def _joining(section: Section, view: ClusterView, own: str) -> str:
     """The address of the node ``own`` that comes in, as the file has it: that of the cluster at hand, the one that is
     waited for, or the last of NODE_IPS, where a newcomer belongs."""
-    lists = [split_list(call["value"]) for call in section.calls if call["variable"] == "NODE_IPS"]
+    lists = [split_list(call.listed) for call in section.calls if call.listed and call["variable"] != "OVN_DB_IPS"]
     awaited = [call["id"] for call in section.calls if call.verb == "joined"]
     if not lists:
         return ""
@@ -330,4 +335,10 @@ def _about(name: str, section: Section, own: str, view: ClusterView, node: str) 
     return found
 
 
-_WORDS = {"remove": "takes out", "add": "brings in", "repair": "repairs", "recover": "begins with"}
+_WORDS = {
+    "remove": "takes out",
+    "add": "brings in",
+    "replace": "replaces",
+    "repair": "repairs",
+    "recover": "begins with",
+}

@@ -20,8 +20,10 @@ from harness.runbook.commands import Call
 _POD = re.compile(
     r"(?P<pod>ovn-central-\S+) +\d+/\d+ .*? (?P<address>(?:\d+\.){3}\d+|[0-9a-f:]*:[0-9a-f:]+) +(?P<node>\S+)"
 )
-_SERVER = re.compile(r"([0-9a-f]{4}) \([0-9a-f]{4} at (\S+?:\[?[0-9a-f.:]+\]?:(\d{1,5}))\)")
+SERVER = re.compile(r"([0-9a-f]{4}) \([0-9a-f]{4} at (\S+?:\[?[0-9a-f.:]+\]?:(\d{1,5}))\)")
 _PLACEHOLDER = re.compile(r"<[^<>]*>")
+_NEW = re.compile(r"<[^<>]*(?:new|新)[^<>]*>", re.IGNORECASE)
+"""A placeholder for the node that a replacement brings in, or for its address."""
 _OF = re.compile(r"<\w+@([^<>]+)>")
 """What a script has looked up about another node."""
 ANY_POD = (CENTRAL, "central")
@@ -50,7 +52,7 @@ class Example:
         """
         found = cls()
         for number, line in enumerate(text.splitlines(), 1):
-            pod, server = _POD.search(line), _SERVER.search(line)
+            pod, server = _POD.search(line), SERVER.search(line)
             shown = pod["address"] if pod else host_of(server[2]) if server else ""
             if shown and not is_ip(shown):
                 raise BadInput(f"{name}:{number}: {shown} is no IP address", todo="put it right, or take the line out")
@@ -63,9 +65,8 @@ class Example:
                 if database is not None:
                     found.ids[database, server[1]] = host_of(server[2])
         for call in calls:
-            if call.verb == "env":
-                for address in split_list(call["value"]):
-                    found._member(address)
+            for address in split_list(call.listed):
+                found._member(address)
         return found
 
     def filled(self, home: ClusterSpec) -> Example:
@@ -103,12 +104,18 @@ class Binding:
     """NODE_IPS of the cluster at hand."""
     lab: bool = False
     fits: bool = True
-    """Whether the runbook may be written for the cluster at hand: what it leaves out is left out then."""
+    """True if the runbook's names may be those of this cluster. Its lists are then taken as they are: no missing member
+    is added."""
+    newcomer: Node | None = None
+    """The node that a replacement brings in; ``new`` is the runbook's name or placeholder for it."""
+    new: str = ""
 
     def name(self, text: str) -> str:
         """The name of a node, which may be meant by its address."""
         if other := _OF.fullmatch(text):
             text = other[1]
+        if self.newcomer is not None and (text == self.new or _NEW.fullmatch(text)):
+            return self.newcomer.name
         if is_placeholder(text) or text in (self.own, self.node.name):
             return self.node.name
         address = self.example.nodes.get(text, text if is_ip(text) else None)
@@ -125,18 +132,13 @@ class Binding:
                 raise Unbound("a pod that is looked up by its node: which of them it is can't be told")
             return self.name(other[1])
         if is_placeholder(text):
-            return self.node.name
+            return self.name(text)
         pod = next((pod for pod in self.view.pods_of("ovn-central") if pod.name == text), None)
         if pod is None or pod.node is None:
-            if self.lab:
-                return self._listed_pod(text)
+            if self.lab:  # the node that the file's own listing shows, else the procedure's
+                return self.name(self.example.pods.get(text, self.node.name))
             raise Unbound(f"an ovn-central pod of the cluster, or <POD>, instead of {text}", f"there is no pod {text}")
         return pod.node
-
-    def _listed_pod(self, text: str) -> str:
-        """The node of a pod as the file's own listing has it; the procedure's own where that is open."""
-        node = self.example.pods.get(text)
-        return self.name(node) if node is not None else self.node.name
 
     def address(self, text: str) -> str:
         """One address."""
@@ -145,6 +147,8 @@ class Binding:
             assert node is not None, "name() gives nodes of the cluster"
             return node.address
         host = host_of(text)
+        if self.newcomer is not None and _NEW.fullmatch(text):
+            return self.newcomer.address
         if is_placeholder(text) or (self.own_address and host == self.own_address):
             return self.node.address
         if self._literal and self.view.node_at(host) is not None:
@@ -164,6 +168,8 @@ class Binding:
             raise Unbound("all of the addresses written out, or none")
         if any(is_placeholder(item) for item in items):
             others = self._others()[1]
+            if self.newcomer is not None:
+                return (*(self.listed if len(items) > len(self.listed) else others), self.newcomer.address)
             return (*others, self.node.address) if joins else others
         if re.search(r"\s", value) and not allows_blanks(self.view.versions.kube_ovn):
             why = "a pod does not find its own address in a list with blanks, and ends again and again"
@@ -182,6 +188,9 @@ class Binding:
 
     def server(self, database: Database, text: str) -> str:
         """The address of the server that ``kick`` names."""
+        other = Database.SB if database is Database.NB else Database.NB
+        if text.endswith((f":{other.raft_port}", f"#{other}>")):
+            raise Unbound(f"an id from the status of {database}, not of {other}", f"{database} has no such server")
         if is_placeholder(text) or is_ip(host_of(text)):
             return self.address(text)
         digits = text.lower()[:4]
@@ -191,7 +200,6 @@ class Binding:
             for entry in status.servers:
                 if entry.sid4 == digits:
                     return host_of(entry.address)
-        other = Database.SB if database is Database.NB else Database.NB
         if (other, digits) in self.example.ids:
             raise Unbound(f"an id of {database}: {text} is one of {other}", f"{database} has no server {text}")
         raise Unbound(

@@ -20,6 +20,7 @@ from harness.runbook.binding import ANY_POD, Example, is_placeholder
 from harness.runbook.commands import Call
 from harness.runbook.sections import Section
 from harness.runbook.to_steps import target
+from harness.runbook.told_nodes import ToldNodes
 
 LABELS = ("kube-ovn/role", "node-role.kubernetes.io/control-plane", "node-role.kubernetes.io/master")
 """Keys of labels that charts of Kube-OVN choose ovn-central's nodes by (MASTER_NODES_LABEL in its values)."""
@@ -87,67 +88,37 @@ def _directory(path: str) -> str:
 
 
 def cluster(section: Section, example: Example, usual: ClusterSpec, text: str, *, first: bool) -> WrittenFor:
-    """The cluster that is there when the procedure ``section`` begins. ``example``: what the whole file tells, which is
-    ``text``; its listings are of the time before its ``first`` procedure."""
-    found = _cluster(section, example, usual, first=first)
-    return _at_told_addresses(found, text) if found.spec.nodes else found
-
-
-_ADDRESS = r"(?<![\d.])(?:\d{1,3}\.){3}\d{1,3}(?![\d.]|/\d)"
-_LIST = re.compile(rf"{_ADDRESS}(?:\\?, ?{_ADDRESS})+")
-
-
-def _at_told_addresses(found: WrittenFor, text: str) -> WrittenFor:
-    """``found`` with the addresses that the file's sentences, variables and answers tell, where its commands name none.
-    The first list of them is NODE_IPS: its first address founds a new cluster."""
-    spec = found.spec
-    if re.search(_ADDRESS, text) is None:
-        return found
-    if any(re.search(rf"(?<![\d.]){re.escape(one)}(?![\d.])", text) for one in spec.addresses()):
-        return found
-    told: dict[str, str] = {}
-    for name in spec.node_names():
-        word = rf"(?<![\w.-]){re.escape(name)}(?![\w.-])"
-        behind, before = rf"{word}[^\w\n]{{1,4}}({_ADDRESS})", rf"({_ADDRESS})[ \t]+{word}"
-        if beside := re.search(behind, text) or re.search(before, text):
-            told[name] = beside[1]
-    lists = [re.findall(_ADDRESS, one[0]) for one in _LIST.finditer(text)]
-    listed = next((one for one in lists if len(one) == len({*one}) == spec.members), [])
-    others = [one for one in dict.fromkeys(re.findall(_ADDRESS, text)) if one not in (*listed, *told.values())]
-    free_ones = [one for one in listed if one not in told.values()]
-    nodes = []
-    for at, (name, address) in enumerate(spec.nodes):
-        left = free_ones if at < spec.members else others
-        new = told.get(name) or (left.pop(0) if left else "")
-        if not new:
-            return found
-        called = re.search(rf"([a-z0-9][a-z0-9.-]*) ?[(（]{re.escape(new)}[)）]", text)
-        unnamed = name == _called(address)  # no command names it
-        nodes.append(((called[1] if called else _called(new)) if unnamed else name, new))
-    members = sorted(nodes[: spec.members], key=lambda node: listed.index(node[1]) if node[1] in listed else MOST)
-    moved = dict(zip(spec.addresses(), [address for _, address in nodes], strict=True))
-    names = dict(zip(spec.node_names(), [name for name, _ in nodes], strict=True))
-    ids = tuple(replace(one, address=moved.get(one.address, one.address)) for one in spec.ids)
-    spec = replace(spec, nodes=(*members, *nodes[spec.members :]), ids=ids)
-    return replace(found, node=names.get(found.node, found.node), spec=spec)
-
-
-def _cluster(section: Section, example: Example, usual: ClusterSpec, *, first: bool) -> WrittenFor:
+    """The cluster that is there when the procedure ``section`` begins. ``example``: the listings and statuses of the
+    whole file, which is ``text``; they are of the time before its ``first`` procedure."""
+    told = ToldNodes.of(text)
+    pairs = {**told.nodes, **example.nodes}
     own, kicked = target(section, example.ids)
-    lists = [_addresses(call["value"]) for call in section.calls if call.verb == "env"]
+    shown = list(dict.fromkeys([*example.nodes.values(), *example.ids.values()]))
+    lists = [_addresses(call.listed) for call in section.calls]
     listed = list(dict.fromkeys(address for one in lists for address in one))
     ids = [digits for database in DATABASES for digits in _kicked(section.calls, database)]
     named = _named(section)
-    if not (listed or kicked or ids or named or example.ids or example.nodes):
+    if not (listed or kicked or ids or named or shown or told.lists):
         return _usual(section, usual)
-    address = example.nodes.get(own) or kicked or _about(section, lists, example)
-    shown = list(dict.fromkeys([*example.nodes.values(), *example.ids.values()]))
-    known = list(listed)
+    new, comes = section.newcomer, ""
+    if section.verb == "replace":
+        fresh = [one for one in listed if shown and one not in shown]
+        comes = pairs.get(new) or next(iter(fresh), "") or told.about(joins=True, other=pairs.get(own) or kicked)
+    address = pairs.get(own) or kicked or _about(section, example)
+    if not address and not listed and section.verb in ("add", "remove", "replace"):
+        address = told.about(joins=section.verb == "add", other=comes)
+    known = list(listed) if listed or shown else told.addresses
+    known = [] if kicked and not listed and not told.lists and kicked not in known else known
+    if section.verb == "remove" and {*listed} < {*told.addresses} and not {*told.addresses} <= {*example.members}:
+        shown += told.addresses * bool(listed)  # a sentence names more members than any command
     for one in shown if first or not listed else ():
         known = known if one in known else _in_order(known, one)
-    members, address = _members(section, known, address, told=bool(listed))
-    names = _names(own, named, address, members, example)
-    spares = [address] if section.verb == "add" else []
+    known = [one for one in known if one != comes]
+    members, address = _members(section, known, address, told=bool(listed or (told.lists and not shown)))
+    spares = [address] if section.verb == "add" else [comes or free(members)] if section.verb == "replace" else []
+    names = {at: name for name, at in pairs.items() if at in (*members, *spares) or name in (*named, *example.nodes)}
+    names |= {spares[0]: new} if new in named and spares else {}
+    names = _names(own, named, address, members, names)
     strangers = [(name, one) for one, name in names.items() if one not in (*members, *spares)]
     spec = replace(
         usual,
@@ -156,7 +127,7 @@ def _cluster(section: Section, example: Example, usual: ClusterSpec, *, first: b
         nodes=(*((names.get(one, _called(one)), one) for one in (*members, *spares)), *strangers),
         ids=_ids(section, address, members, example),
     )
-    literal = not example.nodes and bool(listed or kicked or ids)
+    literal = section.verb == "replace" or (not example.nodes and bool(listed or kicked or ids))
     return WrittenFor(section.verb, section.line, names.get(address, _called(address)), spec, literal, bool(own))
 
 
@@ -185,19 +156,18 @@ def _addresses(value: str) -> tuple[str, ...]:
     return tuple(item for item in split_list(value) if is_ip(item))
 
 
-def _about(section: Section, lists: Sequence[tuple[str, ...]], example: Example) -> str:
+def _about(section: Section, example: Example) -> str:
     """The address of the node that the procedure is about, from what changes between its lists; "" if that is open."""
-    central = [_addresses(call["value"]) for call in section.calls if call["variable"] == "NODE_IPS"] or list(lists)
+    lists = [call for call in section.calls if call.listed]
+    central = [_addresses(call.listed) for call in [one for one in lists if one["variable"] != "OVN_DB_IPS"] or lists]
     if not central or not central[-1]:
         return ""
     last, scaled = central[-1], _replicas(section)
     known = [one for one in dict.fromkeys([*example.members, *example.ids.values()]) if one not in last]
     if section.verb != "add":
-        if section.verb != "remove":
-            return ""
-        if len(known) == 1:
+        if section.verb in ("remove", "replace") and len(known) == 1:
             return known[0]
-        return last[-1] if scaled is not None and len(last) == scaled + 1 else ""
+        return last[-1] if section.verb == "remove" and scaled is not None and len(last) == scaled + 1 else ""
     awaited = [call["id"] for call in section.calls if call.verb == "joined" and call["id"] in last]
     before = set(central[0]) if len(central) > 1 else set()
     new = [address for address in last if before and address not in before]
@@ -222,7 +192,7 @@ def _members(section: Section, known: Sequence[str], address: str, *, told: bool
         return found, address or free([*known, *found])
     while told and section.verb == "remove" and len(found) - (address in found) < (_replicas(section) or 0):
         found = _in_order(found, free([*found, address] if address else found))  # a list that lacks a member
-    if not address and known and (not told or section.verb != "remove"):
+    if not address and known and (not told or section.verb not in ("remove", "replace")):
         return found, found[0 if section.verb == "recover" else -1]  # the first of NODE_IPS founds the new cluster
     address = address or free(found)
     return (found if address in found else _in_order(found, address)), address
@@ -256,7 +226,7 @@ def free(taken: Sequence[str]) -> str:
 
 
 def _free(taken: Sequence[str]) -> Iterator[str]:
-    """All of these addresses, one after the other."""
+    """Addresses that are not ``taken``: gaps first."""
     found = sorted({ipaddress.ip_address(address) for address in taken}, key=lambda one: (one.version, int(one)))
     yield from (str(one + 1) for one, after in pairwise(found) if int(after) - int(one) == 2)
     yield from (str(found[-1] + more) for more in count(1))
@@ -267,9 +237,11 @@ def _called(address: str) -> str:
     return address.replace(":", "-").strip("-")
 
 
-def _names(own: str, named: Sequence[str], address: str, members: Sequence[str], example: Example) -> dict[str, str]:
-    """Names by addresses. A node that is named without an address gets that of a member without a name, in order."""
-    found = {at: name for name, at in example.nodes.items()}
+def _names(
+    own: str, named: Sequence[str], address: str, members: Sequence[str], found: dict[str, str]
+) -> dict[str, str]:
+    """Names by addresses, beginning with ``found``. A node that is named without an address gets the address of a
+    member without a name, in order."""
     if own:
         found[address] = own
     if {*found.values(), *named} <= set(_EXAMPLE.values()):  # it may be the documentation's cluster

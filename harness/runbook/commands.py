@@ -115,8 +115,8 @@ FORMS: tuple[Form, ...] = (
     ),
     Form(
         "chart",
-        "helm upgrade kube-ovn kubeovn/kube-ovn --set MASTER_NODES=172.18.0.3,172.18.0.4",
-        r"helm upgrade (?=.*kube-?ovn)(?:.*MASTER_NODES=(?P<value>\S+))?.*",
+        r"helm upgrade kube-ovn kubeovn/kube-ovn --set 'MASTER_NODES=172.18.0.3\,172.18.0.4'",
+        r"helm upgrade (?=.*kube-?ovn)(?:.*MASTER_NODES=(?P<value>\S+)|(?!.* (?:-f|--values)\b)).*",
     ),
     Form(
         "unready",
@@ -175,6 +175,11 @@ class Call:
         return self.parts.get(name) or ""
 
     @property
+    def listed(self) -> str:
+        """The list of members that the command writes, with commas between the addresses; "" if it writes none."""
+        return self["value"].strip("{}").replace("\\,", ",") if self.verb in ("env", "chart") else ""
+
+    @property
     def of_any_pod(self) -> bool:
         """Whether it may be about pods of another application, which has a namespace of its own."""
         shows, names = self.verb == "list", self.verb in ("pod", "unready")
@@ -184,7 +189,7 @@ class Call:
 def understood(words: list[str], line: int, text: str, prose: str = "") -> Call | str:
     """The call that one command is, or why it is not understood: what was expected. ``text``: as it is written."""
     if places(words):
-        return Call(UNTRIED, line, text, {"why": GOOD}, None, prose)
+        return Call(UNTRIED, line, text, {"why": GOOD, "node": words[1] if words[0] == "ssh" else ""}, None, prose)
     said, namespace = with_namespace([_PLACEHOLDER.sub(lambda f: f[0].replace(" ", "-"), word) for word in words])
     for form in FORMS:
         found = re.fullmatch(form.pattern, " ".join(said))

@@ -3,6 +3,7 @@ and the lists of addresses."""
 
 from __future__ import annotations
 
+import re
 from collections.abc import Sequence
 from dataclasses import dataclass
 from itertools import pairwise
@@ -16,17 +17,26 @@ from harness.runbook.untried import GOOD
 
 @dataclass(frozen=True, slots=True)
 class Section:
-    """``verb``: remove, add, repair (a member comes back with a new file), or recover (databases are built anew from a
-    copy). ``line`` is that of its heading, or of its first command."""
+    """``verb``: remove, add, replace, repair (a member comes back with a new file), or recover (databases are built
+    anew from a copy). ``line`` is that of its heading, or of its first command. ``newcomer``: the node that a
+    replacement labels, as the file has it."""
 
     verb: str
     line: int
     calls: tuple[Call, ...]
     unclear: tuple[Unclear, ...] = ()
+    newcomer: str = ""
 
 
-def sections(parts: Sequence[Found], label: str) -> list[Section]:
-    """The file's procedures in order; [] if no command tells what it is for. ``label``: ovn-central's, its key."""
+_REPLACES = re.compile(r"replac|swap|更换|替换|迁移", re.IGNORECASE)
+
+
+def sections(parts: Sequence[Found], label: str, asked: str = "") -> list[Section]:
+    """The file's procedures in order; [] if no command tells what it is for. ``label``: the key of ovn-central's.
+
+    A removal and an addition of another node are one replacement, unless each has a chapter and a NODE_IPS of its own
+    and no heading speaks of a replacement. ``asked``, the user's ``--verb``, decides that if it is given.
+    """
     marks = [
         (at, verb) for at, part in enumerate(parts) if isinstance(part, Call) and (verb := _direction(part, label))
     ]
@@ -44,7 +54,17 @@ def sections(parts: Sequence[Found], label: str) -> list[Section]:
         verb = "repair" if verb == "remove" and _comes_back(calls) else verb
         unclear = tuple(part for part in parts[start:end] if isinstance(part, Unclear))
         found.append(Section(verb, parts[start].line, calls, unclear))
-    return found
+    if {one.verb for one in found} != {"remove", "add"} or asked not in ("", "replace"):
+        return found
+    calls = tuple(call for one in found for call in one.calls)
+    labels = [(call.verb, call["node"]) for call in calls if call["key"] == label]
+    old, new = ({node for verb, node in labels if verb == wanted} for wanted in ("unlabel", "label"))
+    headings = [part.text for part in parts if isinstance(part, Heading)]
+    whole = all(any(call.listed and call["variable"] != "OVN_DB_IPS" for call in one.calls) for one in found)
+    apart = whole and headings and not any(map(_REPLACES.search, headings))
+    if len(new) > 1 or len(old) > 1 or old == new or (apart and not asked):
+        return found
+    return [Section("replace", found[0].line, calls, tuple(line for one in found for line in one.unclear), *new)]
 
 
 def _comes_back(calls: Sequence[Call]) -> bool:

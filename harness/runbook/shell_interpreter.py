@@ -12,7 +12,7 @@ from contextlib import suppress
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
-from harness.cluster import CENTRAL
+from harness.cluster import CENTRAL, Database
 from harness.cluster.addresses import mentioned
 from harness.runbook import commands
 from harness.runbook.binding import ANY_POD
@@ -46,6 +46,8 @@ _SYSTEM_FILE = re.compile(
 _UNREAD = "shell that can be read: is something not closed here?"
 BEFORE = f"<replicas@{CENTRAL}>"
 """How many replicas ovn-central has when a script looks."""
+COUNTED = r"grep .*-\w*c|wc -l"
+"""Of a pipe that counts lines."""
 _REPLICAS = re.compile(r" get deploy\S*[ /](\S+) .*\.spec\.replicas\b")
 _PICKED = re.compile(r"(?:spec\.nodeName=|\bget nodes?[ /]|grep (?:-\S+ )*)([\w.<>@ -]+?)(?= |$|,)|(<[^<>]*>)")
 _LOOK_UP = "a plain value, or ID=$(kubectl ko nb status | ... $IP ...)"
@@ -389,13 +391,18 @@ class CommandLine(ABC):
         for one in found:
             if not looks(one):
                 raise Unread(one.expected if isinstance(one, Unclear) else "a look, where its answer is used")
+        if name != "value" and "last msg" in source(node) and re.search(COUNTED, source(node)):
+            self.found += [replace(one, verb="healthy") for one in found if isinstance(one, Call)]
+            return f"<{name}>"
         self.found += found
         typed = [one for child in inner for one in commands_in(child)]
         about = self._about(typed)
         if "status" in verbs_of(found) and not any("Role" in self._command(one)[1:] for one in typed):
             if not about:
                 raise Unread(_LOOK_UP)
-            return about if mentioned(about) else f"<{name}>"
+            # An id is of one database: it stands for the server's address there, as kick takes that too.
+            database = next(Database(one["db"]) for one in found if isinstance(one, Call) and one.verb == "status")
+            return f"tcp:[{mentioned(about)[0]}]:{database.raft_port}" if mentioned(about) else f"<{name}#{database}>"
         if about:
             return f"<{name}>" if about.startswith("<") and "@" not in about else f"<{name}@{about.strip('<>')}>"
         if any(name_of(one) in ("kubectl", "ssh") for one in typed):
@@ -415,7 +422,7 @@ class CommandLine(ABC):
             return about
         words = [word for one in typed for word in self._command(one)]
         text = " ".join(words)
-        if found := mentioned(text):
+        if found := mentioned(re.sub(r"\\(?=[.\[\]])", "", text)):
             return found[0]
         picked = [one[2] or one[1] for one in _PICKED.finditer(text) if one[2] or one[1][0] != "-"]
         return next((one for one in picked if one not in ANY_POD), picked[0] if picked else "")

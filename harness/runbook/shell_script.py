@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 from harness.runbook import commands
 from harness.runbook.commands import AGAIN, LOOKS, Call
 from harness.runbook.places import Place
-from harness.runbook.shell_interpreter import ALONE, MOST, CommandLine, Last, Next, Unclear, looks, verbs_of
+from harness.runbook.shell_interpreter import ALONE, COUNTED, MOST, CommandLine, Last, Next, Unclear, looks, verbs_of
 from harness.runbook.shell_syntax import (
     LEAVE,
     agreed,
@@ -46,7 +46,7 @@ def _seen(look: str, *, there: bool) -> str:
     before 2.15 says nothing: so they have to be counted.
     """
     if "last msg" in look:
-        return "healthy" if there and re.search(r"grep .*-\w*c|wc -l", look) else "answers"
+        return "healthy" if there and re.search(COUNTED, look) else "answers"
     return "answers" if there and re.search(r"grep.*(\bok\b|cluster member)", look) else ""
 
 

@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 
 _OPEN, _CLOSE, _BLANK = "\ue000", "\ue001", "\ue002"
 _PLACEHOLDER = re.compile(r"(?<!<)<([^\s<>()&|;$`'\"=][^<>()&|;\n]*)(?<!\s)>")
-_TEMPLATE = re.compile(r"\{\{-? *\.?([\w.]+)(?: [^{}\n]*)?\}\}")
+_TEMPLATE = re.compile(r"\{\{-? *[.(\[]*([\w.]+)(?:[ |\[][^{}\n]*)?\}\}")
 
 
 LONGEST = 128 * 1024

@@ -10,12 +10,12 @@ from harness import steps as made
 from harness.cluster import CENTRAL, Database
 from harness.cluster.addresses import host_of, is_ip, split_list
 from harness.procedures import lookup
-from harness.runbook.binding import Binding, Unbound, is_placeholder
+from harness.runbook.binding import SERVER, Binding, Unbound, is_placeholder
 from harness.runbook.commands import UNTRIED, Call
 from harness.runbook.places import EVERY, INSIDE
 from harness.runbook.sections import Section
 from harness.runbook.shell_interpreter import BEFORE, Unclear
-from harness.runbook.untried import UNPLACED, Untried
+from harness.runbook.untried import GOOD, UNPLACED, Untried
 from harness.steps import Step
 
 _EVERY_MEMBER = re.compile(
@@ -132,13 +132,19 @@ class _Reader:
         return made.AwaitNotReady(node)
 
     def _chart(self, call: Call) -> Step:
-        given = call["value"].strip("{}").replace("\\,", ",")
+        given = call.listed
+        if re.search(r"(?<!\\),", call["value"]) and not call["value"].startswith("{"):  # helm, pkg/strvals/parser.go
+            why = "helm takes what follows a comma for the next key, and ends with: key has no value"
+            raise Unbound("a backslash before each comma, in quotes: --set 'MASTER_NODES=A\\,B'", why)
         return made.UpgradeChart(self._binding.addresses(given, self._section.verb == "add") if given else ())
 
     def _status(self, call: Call) -> Step:
         verb, database, about = call.verb, Database(call["db"]), call["id"]
         self._prose = call.prose or self._prose
-        if verb == "healthy" or (call.seen and not self._kicked and _EVERY_MEMBER.search(self._prose)):
+        below = next((one.prose for one in self._section.calls if one.line > call.line), "")
+        servers = SERVER.finditer(" ".join([*call.output, below])) if self._kicks else ()
+        answered = any(int(one[3]) == database.raft_port for one in servers)  # the page shows the list of members
+        if verb == "healthy" or (call.seen and not self._kicked and (answered or _EVERY_MEMBER.search(self._prose))):
             self._healthy.add(database)
             if len(self._healthy) == len(Database):
                 return made.AwaitInOrder((self._binding.node.address,) if self._section.verb != "add" else ())
@@ -224,15 +230,19 @@ class _Reader:
             return ours
         if not text.isdigit():
             raise Unbound(f"a number of replicas instead of {text}")
-        return ours if ours is not None and int(text) == len(split_list(lists[0])) else int(text)
+        alike = (len(self._binding.addresses(one, joins)) for one in lists if len(split_list(one)) == int(text))
+        return next(alike, int(text))
 
 
 def target(section: Section, ids: dict[tuple[Database, str], str]) -> tuple[str, str]:
     """(name, address) of the node that a procedure is about, as the file has them; "" for what it does not say."""
     labelled = [call["node"] for call in section.calls if call.verb in ("label", "unlabel")]
+    if section.verb == "recover":  # the node that gets the copy
+        labelled = [call["node"] for call in section.calls if call["why"] == GOOD]
     names = labelled or [call["node"] for call in section.calls if call.verb in ("drain", "forget", "rmfile", "rm")]
-    name = next((name for name in names if name and not is_placeholder(name)), "")
-    stay = {address for call in section.calls if call.verb == "env" for address in split_list(call["value"])}
+    name = next((name for name in names if name not in ("", section.newcomer) and not is_placeholder(name)), "")
+    lists = [split_list(call.listed) for call in section.calls if call.listed]
+    stay = {address for one in (lists[-1:] if section.verb == "replace" else lists) for address in one}
     kicked = (address for address in _kicked(section.calls, ids) if section.verb == "add" or address not in stay)
     return name, next(kicked, "")
 

@@ -218,7 +218,7 @@ class UpgradeChart(Step):
     done = "you know what NODE_IPS, OVN_DB_IPS and the number of replicas are now"
 
     def commands(self, view: ClusterView) -> tuple[str, ...]:
-        given = f" --set {word(f'MASTER_NODES={join_list(self.addresses)}')}" if self.addresses else ""
+        given = " --set " + word("MASTER_NODES=" + "\\,".join(self.addresses)) if self.addresses else ""
         return (f"helm upgrade kube-ovn kubeovn/kube-ovn -n {word(view.namespace)}{given}",)
 
     def act(self, executor: Executor, view: ClusterView) -> Reply | None:

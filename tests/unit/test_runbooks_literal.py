@@ -26,7 +26,7 @@ HASTY = {"KICK-HEALTH", "SCALE-EARLY", "STALL", "NO-ROLLOUT-STATUS", "FILES-LEFT
 WRONG: dict[str, set[str]] = {
     "out-of-five.sh": set(),
     "out-one-too-many.sh": {"NODE-IPS"},
-    "out-wrong-id.md": HASTY | {"WRONG-SERVER"},
+    "out-wrong-id.md": HASTY - {"KICK-HEALTH"} | {"WRONG-SERVER"},
     "out-same-id.txt": HASTY | {"WILL-FAIL", "ONE-DATABASE"},
     "in-fourth.md": set(),
     "in-fourth-reachable.md": set(),

@@ -1,0 +1,1 @@
+ovn_namespace: kube-system

@@ -1,0 +1,117 @@
+"""Pages as operators write them: replacements, charts, and members that only sentences and tables name."""
+
+import json
+from dataclasses import replace
+
+import pytest
+from support_cli import ROOT, ovnswap
+
+from harness import runbook
+from harness.cluster import Versions
+from harness.gate.control import excuse
+from harness.gate.stages import wanted_faults
+from harness.gate.subject import of_file
+from harness.gate.verdict import ways
+from harness.rehearsal import single_run
+from harness.rehearsal.case import PlannedFault
+from harness.runbook.told_nodes import ToldNodes
+
+PAGES = ROOT / "tests" / "runbooks" / "operators"
+REPLACE = (PAGES / "replace.zh.md").read_text(encoding="utf-8")
+FEW = ("--runs", "1", "--jobs", "1", "--replays", "0", "--kube-ovn", "v1.13.15", "--ovs", "3.1", "--kubernetes", "1.22")
+
+
+def errors(tmp_path, text, *options):
+    (tmp_path / "page.md").write_text(text, encoding="utf-8")
+    found = json.loads(ovnswap("lint", str(tmp_path / "page.md"), "-o", "json", *options).stdout)
+    return [(one["rule"], one["line"]) for one in found["findings"] if one["level"] == "error"]
+
+
+@pytest.mark.parametrize("options", [(), ("--verb", "replace")])
+def test_a_replacement_is_one_procedure_and_needs_no_scale(tmp_path, options):
+    assert errors(tmp_path, REPLACE, *options) == []
+    (own,) = runbook.written_for(REPLACE.encode(), "a.md")
+    assert (own.verb, own.node, own.spec.nodes[3]) == ("replace", "sh-m3", ("sh-m4", "10.12.0.14"))
+
+
+def test_the_halves_of_a_replacement_can_still_be_chosen():
+    assert [one.verb for one in runbook.written_for(REPLACE.encode(), "a.md", "all")] == ["remove", "add"]
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "error"),
+    [
+        ("NODE_IPS=10.12.0.11,10.12.0.12,10.12.0.14", "NODE_IPS=10.12.0.14,10.12.0.11,10.12.0.12", ("NEW-FIRST", 51)),
+        ("NODE_IPS=10.12.0.11,10.12.0.12,10.12.0.14", "NODE_IPS=10.12.0.11,10.12.0.13,10.12.0.14", ("NODE-IPS", 51)),
+        ("sb kick e516", "sb kick 91aa", ("WRONG-SERVER", 36)),
+        ("kubectl -n kube-system wait", "# wait", ("STALL", 51)),
+        ("ssh sh-m4", "ssh sh-m2", ("FILES-WRONG-NODE", 49)),
+    ],
+)
+def test_a_mistake_in_a_replacement(tmp_path, old, new, error):
+    assert error in errors(tmp_path, REPLACE.replace(old, new))
+
+
+def test_statuses_without_their_answers_are_no_look_at_the_members(tmp_path):
+    text = "\n".join(line for line in REPLACE.splitlines() if "6644" not in line)
+    assert "KICK-HEALTH" in dict(errors(tmp_path, text))
+
+
+def test_an_id_that_was_looked_up_in_the_other_database(tmp_path):
+    text = (PAGES / "shrink.zh.md").read_text(encoding="utf-8")
+    assert ("WILL-FAIL", 32) in errors(tmp_path, text)
+    right = text.replace("kubectl ko sb kick $ID", "kubectl ko sb kick $(kubectl ko sb status | grep $IP | cut -c5-8)")
+    assert errors(tmp_path, right) == []
+
+
+def test_the_list_of_a_chart(tmp_path):
+    text = (PAGES / "helm-remove.md").read_text(encoding="utf-8")
+    assert set(errors(tmp_path, text)) == {("NODE-IPS", 21)}
+    right = text.replace("10.61.0.2\\,", "10.61.0.3\\,")
+    assert errors(tmp_path, right) == []
+    assert ("WILL-FAIL", 21) in errors(tmp_path, right.replace("\\,", ","))
+
+
+def test_the_gate_names_the_mistake_and_not_the_last_change(tmp_path):
+    page = tmp_path / "page.md"
+    page.write_text(REPLACE.replace("sb kick e516", "sb kick 91aa"), encoding="utf-8")
+    (found,) = json.loads(ovnswap("gate", str(page), *FEW, "-o", "json").stdout)["subjects"]
+    assert (found["verdict"], found["stories"][0]["line"]) == ("failed", 36)
+
+
+@pytest.mark.parametrize(
+    ("text", "joins", "members", "about"),
+    [
+        ("now:\n  - 10.5.0.2\n  - 10.5.0.3\nnew_ip: 10.5.0.1\ndns: 8.8.8.8", True, "2 3", "1"),
+        ('ALL=("10.5.0.1" "10.5.0.2" "10.5.0.3")', True, "1 2 3", "3"),
+        ("IPS := 10.5.0.4,10.5.0.1,10.5.0.2", True, "4 1 2", "4"),
+        ("IP = 10.5.0.9\nLEFT = 10.5.0.1,10.5.0.2\nNET = 10.5.0.0/24", False, "1 2", "9"),
+        ("A = ['10.5.0.1', '10.5.0.2', '10.5.0.3']\nB = ['10.5.0.1', '10.5.0.3']", False, "1 2 3", "2"),
+        ("| m-a | 10.5.0.1 |\n| m-b | 10.5.0.2 |", False, "1 2", ""),
+    ],
+)
+def test_addresses_in_variables_and_tables(text, joins, members, about):
+    told = ToldNodes.of(text)
+    assert " ".join(told.addresses).replace("10.5.0.", "") == members
+    assert told.about(joins=joins).replace("10.5.0.", "") == about
+
+
+@pytest.mark.parametrize(
+    ("fault", "counts"),
+    [("2:before:disk-full@sh-m3", False), ("4:before:reorder@sh-m1", False), ("19:before:delay@sh-m4", True)],
+)
+def test_after_a_fault_harm_counts_against_a_page_and_steps_that_are_left_do_not(fault, counts):
+    (subject,) = of_file(REPLACE.encode(), "a.md")
+    releases = Versions(kubernetes=(1, 22), kube_ovn="v1.13.15", ovs="3.5" if counts else "3.1")
+    shape = subject.shapes([releases])["reorder" not in fault]
+    run = single_run.run(replace(subject.case(shape), hits=(PlannedFault.parse(fault),)))
+    (story,) = ways([("faults", shape, run)])
+    assert bool(excuse(story, "replace")) is not counts
+    assert "operator-dies" not in [one.name for one in wanted_faults(run.case)]
+
+
+def test_a_page_that_names_its_release_is_tried_on_it(tmp_path):
+    page = tmp_path / "page.md"
+    page.write_text(f"Kube-OVN 版本：v1.12.22\n\n{REPLACE}", encoding="utf-8")
+    (found,) = json.loads(ovnswap("gate", str(page), *FEW[:6], *FEW[8:], "-o", "json").stdout)["subjects"]
+    assert {"v1.12.22" in shape for shape in found["shapes"]} == {True}
