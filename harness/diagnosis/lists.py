@@ -34,18 +34,19 @@ def changes(view: ClusterView) -> Iterator[tuple[Step, frozenset[str]]]:
     central, hosts, (key, value) = view.workload(CENTRAL), frozenset(wanted(view)), view.label
     if central is None or not hosts or not view.knows(Fact.NODE_IPS):
         return
-    # A node may have a member under another address: then nothing is taken away.
-    has_moved = any(view.node_at(host) is None for host in hosts | health.all_member_hosts(view))
+    # A node may have a member under another address, or one that nobody has told of: then nothing is taken away.
+    members = health.all_member_hosts(view)
+    unsure = not members or any(view.node_at(host) is None for host in hosts | members)
     podless = frozenset(host for host in hosts if view.central_pod(view.name_at(host)) is None)
     for node in view.nodes if view.knows(Fact.LABELLED) else ():
         is_placed, is_member, pod = node in view.labelled(), node.address in hosts, view.central_pod(node.name)
         if is_member and not is_placed:
             yield Label(node.name, key, value), frozenset({node.address})
-        elif is_placed and not is_member and not has_moved and not placement.is_reserved(key):
+        elif is_placed and not is_member and not unsure and not placement.is_reserved(key):
             yield Unlabel(node.name, key), frozenset({node.address})
-        if podless and not is_member and not has_moved and pod is not None and pod.active and not pod.ready:
+        if podless and not is_member and not unsure and pod is not None and pod.active and not pod.ready:
             yield DeletePod(node.name, node.address), podless  # another one takes its place, on a member's node
-    if central.replicas < len(hosts) or (central.replicas > len(hosts) and not has_moved):
+    if central.replicas < len(hosts) or (central.replicas > len(hosts) and not unsure):
         yield Scale(CENTRAL, len(hosts)), podless
     # Last, as it restarts pods: Kubernetes waits with that until the others are there.
     if differ := hosts.symmetric_difference(view.node_ips):
@@ -59,7 +60,7 @@ def changes(view: ClusterView) -> Iterator[tuple[Step, frozenset[str]]]:
         yield from ((StopCentral((), ()), stuck), (Scale(CENTRAL, len(hosts)), stuck))
     for client in view.workloads if view.knows(Fact.CLIENTS) else ():
         given = split_list(client.env.get("OVN_DB_IPS", ""))
-        if given and (differ := hosts.symmetric_difference(given)) and not has_moved:
+        if given and (differ := hosts.symmetric_difference(given)) and not unsure:
             yield SetEnv(client.kind, client.name, "OVN_DB_IPS", wanted(view)), differ
 
 

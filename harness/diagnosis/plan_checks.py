@@ -103,12 +103,16 @@ def awaited(view: ClusterView, database: Database, host: str) -> str:
     if answer is None:
         entries = leader[1].entry_at(host) if leader is not None else ()
         heard = min((entry.last_msg_ms for entry in entries if entry.last_msg_ms is not None), default=SILENT_MS)
-        if heard < SILENT_MS:
-            return "wait a minute, then look again: it has only just fallen silent"
         pod = view.central_pod(node.name) if node is not None else None
+        if heard < SILENT_MS and not (
+            pod is not None and pod.reason.startswith("CrashLoopBackOff") and pod.restarts > 2
+        ):
+            return "wait a minute, then look again: it has only just fallen silent"
         runs = pod is not None and pod.phase == "Running" and not pod.reason
         reach = f"see that {view.name_at(host)} and the others reach each other on port {database.raft_port}"
         return f"its pod runs: {reach}; if they do, and it stays silent, restart that pod" if runs else ""
+    if leader is not None and answer.server_id[:4] not in [entry.sid4 for entry in leader[1].servers]:
+        return ""  # another server has taken its place
     elections = answer.term - leader[1].term if leader is not None and not answer.has_leader else 0
     reach = f"see that the others reach {host} on port {database.raft_port}, and it them"
     if elections > VAIN_ELECTIONS:

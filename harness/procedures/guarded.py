@@ -97,8 +97,8 @@ def _judged(view: ClusterView, old: Node | None, new: Node | None, options: Opti
 
 def _left_behind(view: ClusterView, old: Node | None, looked: Files | None) -> frozenset[str]:
     """Hosts that others have left half in or half out, and where it is clear what is right: members without a label, a
-    place in NODE_IPS or a pod, and nodes that have one of both and no server. Also those with the id of an old server.
-    """
+    place in NODE_IPS or a pod, and nodes without a server that have one of both, or are down. Also hosts with the id
+    of an old server."""
     if not (view.knows(Fact.LABELLED) and view.knows(Fact.NODE_IPS)):
         return frozenset()
     nb, sb = (frozenset(health.member_hosts(view, database)) for database in DATABASES)
@@ -108,6 +108,7 @@ def _left_behind(view: ClusterView, old: Node | None, looked: Files | None) -> f
         files = (looked or {}).get(view.name_at(first))
         running |= {first} if files is not None and not files.databases else set()
     found = {host for host in nb & sb - (listed & labelled & running) if (node := view.node_at(host)) and node.ready}
+    found |= {host for host in listed - nb - sb if not ((node := view.node_at(host)) and node.ready)}
     found = (found | (listed ^ labelled) - nb - sb) - ({old.address} if old is not None else set())
     return frozenset(found.union(*(health.doubled_hosts(view, database) for database in DATABASES)))
 

@@ -11,7 +11,7 @@ from harness.procedures import lookup
 from harness.steps import Label, Scale, SetEnv, lines
 from harness.util.shell import clean, only_on, word
 
-LOOKS = "--backend kube looks, and asks before it changes anything"
+LOOKS = "looks, and asks before it changes anything"
 """Follows a command of ``apply``, where files can only be read by a pod that is made for it."""
 
 
@@ -27,7 +27,7 @@ def no_copy(
     here = [node for node in places(view) if node.ready]
     unseen = [node for node in here if _names(look, node) is None]
     if waiting := [node.name for node in unseen if not {node.name, node.address}.intersection(gone)]:
-        return _not_seen(view, missing, waiting, typed)
+        return not_seen(view, missing, waiting, typed)
     if unseen:
         named = " ".join(f"--gone {name}" for name in gone if name in {n for o in unseen for n in (o.name, o.address)})
         seen = f"{named}: {_and(node.name for node in unseen)} can be reached, and nobody else has a copy of {which}"
@@ -66,22 +66,25 @@ def _names(look: Look, node: Node) -> tuple[str, ...] | None:
     return files.names if files is not None else None
 
 
-def _not_seen(view: ClusterView, missing: Sequence[Database], nodes: Sequence[str], typed: str) -> BadInput:
+def not_seen(view: ClusterView, missing: Sequence[Database], nodes: Sequence[str], typed: str) -> BadInput:
     """The question what the copies are on nodes where nobody has looked, and whose servers have not answered."""
     pods = [pod for name in nodes if (pod := view.central_pod(name)) and pod.phase == "Running" and not pod.reason]
+    looks = f"ovnswap apply {typed} {LOOKS}"
     if not (pods and view.unknown):  # only a text can be added to
         return BadInput(
             f"nobody has looked at the databases' files on {_and(nodes)}",
             why="where ovn-central does not run, a look takes a pod there, and a plan makes none",
-            todo=f"ovnswap apply {typed} {LOOKS}",
+            todo=looks,
         )
     asked = [
         f"until {lines.status(view, pod.name, database)}; do sleep 2; done" for database in missing for pod in pods
     ]
+    was_asked = all(view.report(database, str(pod.node)) is not None for database in missing for pod in pods)
+    first = f"{looks}; or, without that access, " * was_asked
     return BadInput(
         f"no status of {_and(missing)} from {' or '.join(str(pod.node) for pod in pods)}",
         why="it tells what the copy there has; without a majority the servers end and start again",
-        todo=f"add what this prints, once they answer: {'; '.join(asked)}",
+        todo=f"{first}add what this prints, once they answer: {'; '.join(asked)}",
     )
 
 
@@ -114,7 +117,7 @@ def _put_back(view: ClusterView, look: Look) -> str:
                 name for name in names if name.startswith((f"{database.file}{LAST_COPY}", f"{database.file}.backup-"))
             ]
             if kept and view.leader(database) is None:
-                copied = f"cp {here}/{word(kept[-1])} {here}/{database.file}"
+                copied = f"{lines.set_aside(here, database)} && cp {here}/{word(kept[-1])} {here}/{database.file}"
                 typed.append(f"on {clean(node.name)}: {only_on(node.address, copied)}")
     stop = Scale(CENTRAL, 0).commands(view)
     return f"one was set aside: {'; '.join([*stop, *typed])}; then the same again" if typed else ""

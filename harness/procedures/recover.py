@@ -32,7 +32,7 @@ from harness.diagnosis.servers import ago
 from harness.errors import BadInput, NothingToDo
 from harness.procedures import lookup
 from harness.procedures.guarded import restartable_pods, tell_clients
-from harness.procedures.no_copy import LOOKS, in_container, no_copy
+from harness.procedures.no_copy import LOOKS, in_container, no_copy, not_seen
 from harness.procedures.plan import Plan
 from harness.steps import Step
 from harness.steps.repair import stale_entries
@@ -80,6 +80,11 @@ def recover(view: ClusterView, gone: tuple[str, ...], copy: str, look: Look) -> 
     further = {database: held for database in DATABASES if (held := ahead(view, database, copies))}
     if further and not copy:
         raise _which_counts(view, further)
+    named, read = view.node(copy), {one.database for one in copies if one.node == copy}
+    unread = [db for db in DATABASES if db not in read and named and named.address not in health.member_hosts(view, db)]
+    asked = "".join(["recover", *(f" --gone {word(name)}" for name in gone), f" --copy {word(copy)}" * bool(copy)])
+    if unread and not further and named and named.ready and (copy not in files or files[copy].names is None):
+        raise not_seen(view, unread, [copy], asked)
     led = [
         database
         for database in DATABASES
@@ -97,7 +102,6 @@ def recover(view: ClusterView, gone: tuple[str, ...], copy: str, look: Look) -> 
             f"--gone {unknown[0]}: there is no such node",
             todo=f"choose from {known}, or give the address if its Node object was deleted",
         )
-    asked = "".join(["recover", *(f" --gone {word(name)}" for name in gone), f" --copy {word(copy)}" * bool(copy)])
     losses = {database: _loss(view, database, copies, copy) for database in DATABASES if database not in led}
     missing = [database for database, loss in losses.items() if loss is None]
     if missing:
@@ -108,7 +112,7 @@ def recover(view: ClusterView, gone: tuple[str, ...], copy: str, look: Look) -> 
         return _started_again(view, found)
     if _is_stopped(view):  # what was stopped is started again, whether it is lost or not
         lost = found
-    chosen = _chosen(view, lost, copy)
+    chosen = _chosen(view, lost, copy, asked)
     away = _away(view, [loss for loss in lost if loss.is_lost], gone, files)
     return _plan(view, lost, chosen, tuple(gone), away, asked)
 
@@ -192,15 +196,18 @@ def _clusters(database: Database, found: list[DatabaseCopy], copy: str) -> set[s
     clusters = several | served or {one.cluster_id for one in found}
     if len(clusters) > 1:
         rivals = [one for one in found if one.cluster_id in clusters]
+        best = {one.cluster_id: one for one in reversed(furthest_first(rivals))}
+        larger = sorted(best.values(), key=lambda one: -len(one.members))
         raise BadInput(
             f"{', '.join(dict.fromkeys(one.node for one in rivals))} have copies of different clusters of {database}",
             why=how_far(rivals),
-            todo="name the one that clients have used last: --copy NODE",
+            todo="name the one whose rows count: "
+            + "; or ".join(f"--copy {word(one.node)} for cluster {one.cluster_id[:4]}" for one in larger),
         )
     return clusters
 
 
-def _chosen(view: ClusterView, lost: list[Loss], copy: str) -> Node:
+def _chosen(view: ClusterView, lost: list[Loss], copy: str, asked: str) -> Node:
     """The node from which everything is built anew. Raises :class:`BadInput` where no single one will do."""
     if copy:
         node = lookup.node(view, copy)
@@ -214,23 +221,23 @@ def _chosen(view: ClusterView, lost: list[Loss], copy: str) -> Node:
             return lookup.node(view, held.node)
     for loss in lost:
         if not any(all(map(one.covers, loss.copies)) for one in loss.copies):
-            raise _unknown_terms(view, loss)
+            raise _unknown_terms(view, loss, asked)
     names = "; ".join(f"{loss.database}: {loss.best.node}" for loss in lost)
     todo = f"accept what one of them has: --copy {lost[0].best.node}"
     raise BadInput("no node has the best copy of both databases", why=names, todo=todo)
 
 
-def _unknown_terms(view: ClusterView, loss: Loss) -> BadInput:
+def _unknown_terms(view: ClusterView, loss: Loss, typed: str) -> BadInput:
     """The question whose copy is the best one, with the commands that answer it."""
     rivals = [one for one in loss.copies if not loss.best.covers(one) or not one.covers(loss.best)]
     names = " or ".join(one.node for one in rivals)
     asked = f"ovsdb-tool show-log /etc/ovn/{loss.database.file} | grep -B1 -E '^ (index|prev_term)' | tail -n 2"
-    typed = [in_container(view, one.node, asked) for one in rivals]
+    lines = [in_container(view, one.node, asked) for one in rivals]
     return BadInput(
         f"{loss.database}: it is not known whether {names} has the best copy",
         why="cluster/status does not tell the last entry's term, and a longer copy of an older term lacks later writes",
-        todo=f"the higher term is the best copy, of one term the higher index; name it with --copy NODE: "
-        f"{'; '.join(typed)}",
+        todo=f"ovnswap apply {typed} {LOOKS}; or, without that access: the higher term is the best copy, of one term "
+        f"the higher index; name it with --copy NODE: {'; '.join(lines)}",
     )
 
 

@@ -90,11 +90,10 @@ def repair(
     files = look_around(view, look, node.name)
     # Kicking a dead id is right whoever else has one.
     others = {host for db in DATABASES for host in health.doubled_hosts(view, db)} if not found.anew else set()
-    if mend:
-        wrong = [*plan_checks.raft(view), *(one.check for one in diagnosis.forbidding(view, (), files))]
-        others |= {host for check in wrong if check.verdict == REFUSED for host in check.hosts}
-    down = tuple(sorted(others - {node.address}))
-    stalled = tuple(db for db in DATABASES if accept_stall and found.anew and _stalls(view, db, node, found))
+    down = tuple(sorted((_out_of_order(view, files) if mend else others) - {node.address}))
+    stalled = tuple(
+        db for db in DATABASES if accept_stall and found.anew and not down and _stalls(view, db, node, found)
+    )
     checks = [
         Check("Q-ROLL", WARN, f"{database} has no majority without {name}", "writes wait while ovn-central restarts")
         for database in stalled
@@ -104,17 +103,45 @@ def repair(
         checks.append(Check(MENDED, WARN, stays, "fewer servers may fail meanwhile", "afterwards: ovnswap status"))
     steps, notes = tuple(_steps(view, node, found, down, stalled, files)), _notes(view, node, found, files)
     plan = Plan("guarded", "repair", None, lookup.target(node), steps, _order(node, found), notes)
-    checks += [check for check in _checks(view, node, found, plan, files, down) if not _is_stall(check, stalled)]
+    checks += [check for check in _checks(view, node, found, files, down) if not _is_stall(check, stalled)]
+    checks += _reachable(view, node, plan)
     if not stalled and all(check.verdict != REFUSED for check in checks):
         checks += lost_majority(plan.forecast(view))
     return replace(plan, checks=tuple(checks))
+
+
+def kick_one_of_several(view: ClusterView, name: str, look: Look) -> Plan | None:
+    """The first half of a removal where several members' machines are down, so that no rollout can be steered: ``name``
+    is only kicked. None where it is not so."""
+    node, hosts = lookup.leaver(view, name), health.all_member_hosts(view)
+    dead = {host for host in hosts if not ((at := view.node_at(host)) and at.ready)}
+    dead -= {host for database in DATABASES for host in health.running_hosts(view, database)}
+    if not dead > {node.address}:
+        return None
+    files = look_around(view, look)
+    down = tuple(sorted((dead | _out_of_order(view, files)) - {node.address}))
+    names = " and ".join(map(view.name_at, sorted(dead - {node.address})))
+    kicks = (RemoveStale(database, node.name, node.address, down) for database in DATABASES)
+    order = f"{names} is down, too: {node.name} is only kicked, and stays in Kubernetes' lists"
+    todo = "afterwards ovnswap status names the plan that does the rest"
+    checks = [Check(MENDED, WARN, f"{names} stays out of order", "no rollout can be steered meanwhile", todo)]
+    checks += _checks(view, node, ills(view, node), files, down)
+    steps = (*map(Backup, DATABASES), *kicks)
+    return Plan("guarded", "remove", lookup.target(node), None, steps, order, (), tuple(checks))
+
+
+def _out_of_order(view: ClusterView, files: Files) -> set[str]:
+    wrong = [*plan_checks.raft(view), *(one.check for one in diagnosis.forbidding(view, (), files))]
+    return {host for check in wrong if check.verdict == REFUSED for host in check.hosts}
 
 
 def _stalls(view: ClusterView, database: Database, node: Node, found: Ills) -> bool:
     """Whether ``database``, which needs no repair, has a majority with the server on ``node`` and none without."""
     members = health.member_hosts(view, database)
     others = health.running_hosts(view, database).intersection(members) - {node.address}
-    return database not in found.all and node.address in members and len(others) + 1 == majority(len(members))
+    first = next((host for host in view.node_ips if host != node.address), "")  # with no file it would found a cluster
+    is_needed = node.address in members and len(others) + 1 == majority(len(members))
+    return database not in found.all and is_needed and first in others
 
 
 def _is_stall(check: Check, stalled: tuple[Database, ...]) -> bool:
@@ -185,6 +212,17 @@ def _order(node: Node, found: Ills) -> str:
     return f"{names} on {node.name} {start} anew with a copy from the others; nothing else is touched"
 
 
+def _unread(view: ClusterView, node: Node, found: Ills, files: Files) -> list[Database]:
+    """The databases that do not list ``node``, and of which nobody knows how far its copy goes."""
+    if node.name in files and files[node.name].names is not None:
+        return []
+    return [
+        db
+        for db in found.anew
+        if node.name not in dict(view.statuses(db)) and not stale_entries(view, db, node.address)
+    ]
+
+
 def _notes(view: ClusterView, node: Node, found: Ills, files: Files) -> tuple[str, ...]:
     read = {copy.database: copy for copy in all_copies(view, files) if copy.node == node.name and not copy.is_kept}
     notes = []
@@ -195,9 +233,7 @@ def _notes(view: ClusterView, node: Node, found: Ills, files: Files) -> tuple[st
             "file, and nowhere else; afterwards restart kube-ovn-controller, which writes again what Kubernetes knows"
         )
     kept = f"the old files stay in {view.directory} as *.aside-TIME"
-    is_seen = node.name in files and files[node.name].names is not None
-    unread = [db for db in found.anew if not (is_seen or db in read or stale_entries(view, db, node.address))]
-    if unread:
+    if unread := _unread(view, node, found, files):
         notes.append(
             f"nobody has seen how far its copy of {' and '.join(map(str, unread))} goes, and it may have rows that the "
             f"others lack: {kept}. Keep them; if rows are missing, fetch one: ovnswap plan restore FILE"
@@ -207,7 +243,7 @@ def _notes(view: ClusterView, node: Node, found: Ills, files: Files) -> tuple[st
     return tuple(notes)
 
 
-def _checks(view: ClusterView, node: Node, found: Ills, plan: Plan, files: Files, down: tuple[str, ...]) -> list[Check]:
+def _checks(view: ClusterView, node: Node, found: Ills, files: Files, down: tuple[str, ...]) -> list[Check]:
     """The others must be in order, but for the hosts ``down``, and able to do without this one for a while."""
     own = {node.address, *down}
     checks = [check for check in plan_checks.raft(view, ignore=own) if not own.issuperset(check.hosts or ("",))]
@@ -216,7 +252,11 @@ def _checks(view: ClusterView, node: Node, found: Ills, plan: Plan, files: Files
             checks = [
                 one for one in checks if (one.id, one.verdict, one.databases) != ("LEADER", REFUSED, (database.value,))
             ]
-    checks += [*_reachable(view, node, plan), *_majority(view, node, found)]
+    if alone := [str(db) for db in _unread(view, node, found, files) if len(health.members(view, db)) == 1]:
+        seen = f"nobody has read the copy of {' and '.join(alone)} on {node.name}, and the cluster has one member"
+        why = "an empty disk founds such a cluster, and then this copy has the data"
+        checks.append(Check("LAST-COPY", REFUSED, seen, why, f"ovnswap apply repair {node.name} compares them first"))
+    checks += _majority(view, node, found)
     checks += plan_checks.version(view, kick_first=any(stale_entries(view, db, node.address) for db in found.all))
     checks += tls.SWITCHED.found(view) if found.anew else []
     known = {(check.id, check.seen) for check in checks}

@@ -16,7 +16,7 @@ from harness.procedures.plan import Plan
 from harness.procedures.plan_diagnosis import MENDED
 from harness.procedures.readdress import readdress
 from harness.procedures.recover import recover
-from harness.procedures.repair import repair
+from harness.procedures.repair import kick_one_of_several, repair
 from harness.procedures.restore import restore
 from harness.procedures.retire import retire
 from harness.procedures.saved import as_saved
@@ -128,6 +128,8 @@ def _made(wanted: Wanted, view: ClusterView, look: Look) -> Plan:
         return restore(view, wanted.node, wanted.spare)
     if wanted.verb == "repair":
         return repair(view, wanted.node, look, mend=wanted.mend, accept_stall=wanted.accept_stall)
+    if wanted.verb == "remove" and wanted.mend and (kick := kick_one_of_several(view, wanted.node, look)):
+        return kick
     newcomer = {"add": wanted.node, "readdress": wanted.node, "replace": wanted.spare}.get(wanted.verb, "")
     looked = look_around(view, look, newcomer)
     files = looked[newcomer].databases if newcomer in looked else None

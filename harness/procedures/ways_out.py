@@ -12,6 +12,7 @@ from harness.cluster import DATABASES, ClusterView, Node, NodeFiles, health, pla
 from harness.cluster.database_copy import places
 from harness.cluster.preflight import REFUSED, Check
 from harness.diagnosis import kubectl, lists
+from harness.diagnosis.conditions import partly_told
 from harness.errors import OvnswapError
 from harness.procedures.no_copy import LOOKS
 from harness.procedures.plan import Plan
@@ -100,6 +101,8 @@ class WaysOut:
         if not dead and (typed := lists.typed(self._view, check.hosts, begun=self._begun)):
             todo = f"set Kubernetes' lists to the members that raft has{self._meant(check)}"
             return replace(check, todo=todo, commands=typed)
+        if asked := partly_told.CONDITION.found(self._view):  # no plan is granted on a part of the texts
+            return replace(check, todo=asked[0].todo, commands=asked[0].commands)
         if check.todo:
             return check
         moved = "" if tried else self._moved()
@@ -157,7 +160,9 @@ class WaysOut:
                 todo = f"{DOES[wanted.verb]} (ovnswap plan {wanted.typed}): {made.todo}"
                 refused.append(replace(check, todo=todo, commands=()))
             elif wanted.gone or LOOKS in made.todo:
-                refused.append(replace(check, todo=f"{made.seen}: {made.todo}", commands=()))
+                refused.append(
+                    replace(check, todo=f"{made.seen}: {made.todo.partition('; or, without')[0]}", commands=())
+                )
             elif made.todo.startswith("add what"):
                 todo, _, typed = made.todo.partition(": ")
                 refused.append(replace(check, todo=todo, commands=(typed,)))

@@ -27,7 +27,7 @@ def test_two_of_three_lost_disks_are_a_lost_majority_though_every_server_answers
     [found] = diagnose(view)
     assert found.id == "majority-lost"
     assert f"2 of 4 members are left ({A} and a new server on {B}), and the copies on " in found.seen
-    assert "ovnswap plan recover" in found.todo
+    assert "ovnswap apply recover" in found.todo
     assert "--gone" not in found.todo, "all their nodes run, and have shown that their disks are empty"
 
 

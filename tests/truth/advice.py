@@ -29,13 +29,14 @@ from typing import Any
 import pytest
 
 from harness.cluster import DATABASES, Versions, health
+from harness.cluster.faults import FaultKind
 from harness.cluster.spec import ClusterSpec
 from harness.errors import OvnswapError
 from harness.executor import WaitTimeout
 from harness.executors.sim import database_files
 
 from .following import End, Person
-from .troubles import TROUBLES
+from .troubles import TROUBLES, hurt
 from .typist import Watch
 from .world import SPAREPARTS, Stuck, World
 
@@ -70,8 +71,9 @@ def _play(
     *,
     pastes: bool = False,
     alone: float = 0.0,
+    started: Sequence[tuple[float, str]] = (),
 ) -> End:
-    """``alone``: nobody follows any advice, and so many seconds pass."""
+    """``alone``: nobody follows any advice, and so many seconds pass, in which machines are ``started``."""
     end = End(number, state)
     random_state = chance.getstate()
     size, *troubles = state.split()
@@ -100,7 +102,10 @@ def _play(
     person = Person(world, end, pastes=pastes)
     try:
         if alone:
-            lab.sleep(alone)
+            for at, name in started:
+                lab.sleep(at - lab.now())
+                hurt(world, FaultKind.NODE_UP, name)
+            lab.sleep(max(0.0, began + alone - lab.now()))
         else:
             person.go()
         end.kind = "home"
@@ -118,7 +123,7 @@ def _play(
     judge(world, end, began, before, history, kept, sound, watch)
     if end.harm and not alone:  # what is lost without any advice, too, is no harm of it
         chance.setstate(random_state)
-        other = _play(number, state, chance, made, alone=max(60.0, lab.now() - began - SETTLES))
+        other = _play(number, state, chance, made, alone=max(60.0, lab.now() - began - SETTLES), started=end.started)
         same = {re.sub(r"\d+", "", one) for one in other.harm}
         end.by_itself = [one for one in end.harm if re.sub(r"\d+", "", one) in same]
         end.harm = [one for one in end.harm if one not in end.by_itself]

@@ -118,6 +118,8 @@ class End:
     harm: list[str] = field(default_factory=list)
     by_itself: list[str] = field(default_factory=list)
     """The same that happens without any advice."""
+    started: list[tuple[float, str]] = field(default_factory=list)
+    """When machines were switched on."""
     left: list[str] = field(default_factory=list)
 
     def line(self) -> str:
@@ -130,6 +132,7 @@ class End:
 class Person:
     def __init__(self, world: World, end: End, *, pastes: bool) -> None:
         self.text = world.folder / "cluster.txt" if pastes else None
+        self.is_live = not pastes
         self.world = world
         self.end = end
         self.vain: set[tuple[object, ...]] = set()
@@ -141,10 +144,11 @@ class Person:
     def paste(self) -> None:
         if self.text is not None:
             self.text.write_text(self.world.printed())
+        self.is_live = self.text is None
 
     def read(self, *words: str) -> Said:
         """A command that only reads: the cluster, or the pasted text, to which it may once ask for more."""
-        if self.text is None:
+        if self.text is None or self.is_live:
             return self.world.type(*words)
         said = self.world.type(*words, str(self.text))
         if asked := asked_for(said):
@@ -190,8 +194,12 @@ class Person:
         """Do the first thing in it that can be done; False if nothing can. ``typed`` was refused with it."""
         if advice.commands:
             told = self.typed(advice.commands, advice, depth)
-            if told and not all(
-                line.startswith("kubectl cp") or " ls " in line or "db-cid" in line for line in advice.commands
+            if (
+                told
+                and "without that access" not in advice.text
+                and not all(
+                    line.startswith("kubectl cp") or " ls " in line or "db-cid" in line for line in advice.commands
+                )
             ):
                 return True
         whole = re.search(r"  # on \S+$", advice.text)
@@ -247,6 +255,7 @@ class Person:
         for name in self.world.off.intersection(machines):
             self.note(f"switches {name} on")
             hurt(self.world, FaultKind.NODE_UP, name)
+            self.end.started.append((self.world.lab.now(), name))
         self.world.off.difference_update(machines)
 
     # -- our commands -----------------------------------------------------------------------------------------------
@@ -267,7 +276,7 @@ class Person:
                 return self.refused(words, said, depth, key)
             words = [words[0], "apply", *words[2:]]
         yes = ["--yes", "--no-writes"] if words[1] in ("apply", "resume", "abort") else []
-        said = self.world.type(*words[1:], *yes)
+        said, self.is_live = self.world.type(*words[1:], *yes), True  # what apply names is about the cluster itself
         if said.code and words[1] != "verify":
             return self.refused(words, said, depth, key)
         self.note(f"{' '.join(words)} -> {said.code}: {said.out.split(chr(10))[0]}")

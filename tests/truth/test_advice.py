@@ -52,6 +52,8 @@ def test_advice_harms_nobody_and_goes_in_no_circle(numbers: range) -> None:
         ("3+2@v1.16.4 wiped:1 off:3", 1),
         ("3+1@v1.14.25 lost:3 wiped:1", 5231),
         ("4+1 scaled:3 off:3", 5246),
+        ("5+2 lost:4 lost:5", 1),
+        ("5+1@v1.16.4 lost:1 readdressed:2", 1),
     ],
 )
 def test_states_that_once_went_wrong_lead_home(state: str, draw: int) -> None:

@@ -225,7 +225,7 @@ def test_why_there_is_no_copy_is_said():
 def test_a_status_that_no_text_has_is_asked_for():
     view = healthy(3).kill(B).kill(C).leaderless(Database.NB).leaderless(Database.SB).view()
     view = replace(view, reports=tuple(one for one in view.reports if one.database is Database.NB))
-    with pytest.raises(BadInput, match=f"ovnswap apply recover --gone {B} --gone {C} --backend kube looks"):
+    with pytest.raises(BadInput, match=f"ovnswap apply recover --gone {B} --gone {C} looks"):
         recover(view, (B, C), "", lambda _node: None)
     with pytest.raises(BadInput, match=f"no status of sb from {A}") as asked:
         recover(replace(view, unknown=frozenset({Fact.STORAGE})), (B, C), "", lambda _node: None)
@@ -272,7 +272,7 @@ def test_of_two_clusters_without_a_leader_none_is_chosen_by_its_size():
     with pytest.raises(BadInput, match="different clusters") as asked:
         recover(view, (C,), "", look)
     assert f"{A}: 26b3, 3 members, entry 9; {B}: bd9c, 2 members, entry 9" in asked.value.why
-    assert "--copy NODE" in asked.value.todo
+    assert f"--copy {B} for cluster" in asked.value.todo
 
 
 def test_a_mistyped_name_is_not_taken_for_a_lost_node():

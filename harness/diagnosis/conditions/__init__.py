@@ -25,6 +25,6 @@ CATALOGUE: tuple[Condition, ...] = (
     *(nodes.MOVED, nodes.GONE, nodes.DRAINED, kubelet.SILENT, kubelet.NO_POD),
     *(outside.KICKED, outside.ANEW, of_plans.ALIVE, nodes.UNLISTED),
     *(majority.CONNECTION, majority.NORTHD, of_plans.HALFWAY, nodes.LABEL, nodes.CLOSED),
-    *(of_plans.PODS, of_plans.ROLLOUT, partly_told.CONDITION, between.NOT_UNDERSTOOD, storage.NOT_ASKED),
-    *(of_plans.DRIFT, storage.STALE, of_plans.VERSION, ovs_release.CONDITION),
+    *(of_plans.PODS, of_plans.ROLLOUT, partly_told.CONDITION, between.NOT_UNDERSTOOD, of_plans.DRIFT),
+    *(storage.NOT_ASKED, storage.STALE, of_plans.VERSION, ovs_release.CONDITION),
 )

@@ -5,11 +5,12 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
 
-from harness.cluster import CENTRAL, ClusterView, Database, health, preflight
+from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, health, preflight
 from harness.cluster.preflight import WARN, Check
 from harness.diagnosis import kubectl, plan_checks
 from harness.diagnosis.base import Condition, Files, Seen
 from harness.diagnosis.servers import configured, pods_are_listed, unheard
+from harness.steps.lines import every_status
 
 
 def refused(checks: Iterable[Check], name: str) -> list[Check]:
@@ -83,6 +84,9 @@ def _silent_member(view: ClusterView, files: Files) -> Iterator[Check]:
         if servers and not pods_are_listed(view):
             asked = tuple(kubectl.ask(view, server.database, server.name) for server in servers)
             told = replace(told, todo="ask it, and add what it prints", commands=asked)
+        elif view.unknown and waits.startswith("its pod runs") and any(one.report is None for one in servers):
+            asked = tuple(every_status(database, view.namespace) for database in DATABASES)
+            told = replace(told, todo=f"add what these print; {waits}", commands=asked)
         yield told
 
 

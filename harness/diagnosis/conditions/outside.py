@@ -12,6 +12,7 @@ from harness.diagnosis import kubectl, outsiders
 from harness.diagnosis.base import Condition, Files, Seen
 from harness.diagnosis.outsiders import Joiner, is_cut_off, is_stuck, joiners, let_in, reason
 from harness.diagnosis.servers import host_told_by
+from harness.steps.lines import every_status
 from harness.util.shell import word
 
 
@@ -107,13 +108,20 @@ def _suspicion(view: ClusterView, database: Database) -> Check:
     tool = f"ovsdb-tool db-cid {kubectl.DIRECTORY_IN_POD}/{database.file}"
     teller = health.teller(view, database)
     verb = "repair" if any(view.name_at(host) == outside[0] for host in view.node_ips) else "readdress"
-    todo = f"clear no file: ovnswap apply {verb} {word(outside[0])} --backend kube compares them first"
+    todo = f"clear no file: ovnswap apply {verb} {word(outside[0])} compares them first"
     asked = tuple(kubectl.in_pod(view, name, tool) for name in (*inside, *outside)) if view.unknown else ()
+    todo += ". By hand, see whether the files are of one cluster, which these print" * bool(asked)
+    pods = [pod for name in outside if view.report(database, name) is None and (pod := view.central_pod(name))]
+    if asked and any(pod.ready for pod in pods):
+        todo, asked = (
+            "clear no file, and add what these print",
+            tuple(every_status(db, view.namespace) for db in DATABASES),
+        )
     return Seen(
         f"only {', '.join(inside)} answers as a member of {database}, and {', '.join(outside)} runs outside of that "
         "cluster: it may be a new one, and the data in the files of the others",
         "a server that loses its disk and reaches nobody founds a cluster of its own",
-        todo + ". By hand, see whether the files are of one cluster, which these print" * bool(asked),
+        todo,
         asked,
         (f"{database} status of {teller[0]}: {len(hosts)} below Servers:",) if teller is not None else (),
         databases=(database.value,),
