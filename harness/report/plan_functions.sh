@@ -315,7 +315,8 @@ unheld() {
     k rollout pause deployment/ovn-central >&2 || echo 'kubectl has failed'
 }
 release() {
-  [ "$(central '{.spec.paused}')" = true ] || return 0
+  paused=$(central '{.spec.paused}') || fail 'kubectl does not show the rollout'
+  [ "$paused" = true ] || return 0
   k rollout resume deployment/ovn-central
 }
 # resume: for good, when no old pod is left that it would restart unwatched
@@ -424,7 +425,8 @@ keep_for_last() (
   mine=$(pod_on "$1")
   k annotate pod "$mine" --overwrite \
     controller.kubernetes.io/pod-deletion-cost=1000 || exit
-  kubectl version | grep -Eq 'Server.*v1\.(1[0-9]|2[01])\.' || exit 0
+  server=$(kubectl version | grep Server) || fail 'kubectl shows no release'
+  echo "$server" | grep -Eq 'v1\.(1[0-9]|2[01])\.' || exit 0
   rows=$(pods) || fail "$rows"
   since=$(echo "$rows" | awk -F'|' -v pod="$mine" '$1 == pod { print $6 }')
   echo "$rows" | sort -t '|' -k 6,6 |
@@ -476,7 +478,9 @@ none_to_spare() (
     }'
 )
 scale_in() (
-  [ "$(central '{.spec.replicas}')" -gt "$1" ] || exit 0
+  now=$(central '{.spec.replicas}') && [ -n "$now" ] ||
+    fail 'kubectl does not show the replicas of ovn-central'
+  [ "$now" -gt "$1" ] || exit 0
   until_so 180 'a pod that may go' none_to_spare "$1" &&
     k scale deployment ovn-central --replicas="$1"
 )

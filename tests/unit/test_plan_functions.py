@@ -82,6 +82,12 @@ def test_what_is_not_listed_is_not_as_it_should_be(tmp_path: Path, call: str, co
     assert "done" not in said
 
 
+@pytest.mark.parametrize("call", [*CALLS, "release", "in_order() { :; }; k() { :; }; keep_for_last node1"])
+def test_no_step_is_done_while_kubectl_fails(tmp_path: Path, call: str) -> None:
+    said = run(tmp_path, f"label=a=b\nsleep() {{ :; }}\nperson() {{ say done; }}\n{call}", "*) exit 1 ;;")
+    assert "done" not in said, "and it has ended with 1"
+
+
 def test_ovn_central_is_not_stopped_if_nobody_can_tell_whether_it_has_a_leader(tmp_path: Path) -> None:
     assert run(tmp_path, "stop_central nb", "*scale*) echo stopped >&2 ;;\n*) exit 1 ;;") == [
         "NOT DONE: error: kubectl lists no ovn-central pod"
