@@ -90,6 +90,8 @@ def _check(context: click.Context, asked: Wanted, values: dict[str, Any], plan: 
     read = f"read {found.read_at:%Y-%m-%d %H:%M} UTC" if found.read_at else "read at a time that the text does not tell"
     verdict = f"{f'GO{unsure}' if goes else 'NO-GO'}: {asked.words}; {_name(found)}, {read}"
     todo = f"ovnswap apply {asked.typed}" if goes else ""
+    if found.age and goes:
+        verdict, todo = f"{found.age} ago: {verdict}", "run collect.sh again, and check what it writes"
     text = checklist(checks, form, completed, f"{verdict}; {digest}; {rehearsed}", todo)
     if form != "json":
         text = "\n".join([text, "", *told(found)])

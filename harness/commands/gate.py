@@ -171,12 +171,11 @@ def gate(context: click.Context, /, subjects: tuple[str, ...], base: str | None,
                 break
         if old is not None and not stop.heard:
             _compare(found, old, settings)
+    for result in found:
+        result.at_least = values["at_least"]
     _keep(found, [], values["report"], values["job_summary"])
     write(_rendered(found, [], form, details=details), path, folds=form == "text")
-    code = CODES[overall(found)]
-    for result in found:
-        code = enough(code, result.extent, values["at_least"])
-    context.exit(ExitCode.INTERRUPTED if stop.heard else code)
+    context.exit(ExitCode.INTERRUPTED if stop.heard else CODES[overall(found)])
 
 
 @dataclass(frozen=True, slots=True)

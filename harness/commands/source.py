@@ -42,7 +42,7 @@ _CHOSEN = (ParameterSource.COMMANDLINE, ParameterSource.ENVIRONMENT)
 SIM_OPTIONS = ("seed", "ovs")
 OVSDB_OPTIONS = ("time_scale",)
 OLD = 2
-"""Age of a cluster's file in hours from which on a note is printed."""
+"""Age of a cluster's file in hours from which on answers begin with it."""
 
 CALM = "no seed: nothing bad happens"
 
@@ -68,9 +68,15 @@ class ClusterSnapshot:
     change: Change | None = None
     """What is known of a run there."""
     read_at: datetime | None = field(default_factory=lambda: datetime.now(UTC))
-    """When somebody looked at it, the oldest of several looks; None where a text does not tell."""
+    """When somebody looked at it, by the newest cluster's file; None where no text tells."""
     example: bool = False
     """Whether it is a lab that nobody asked for (:attr:`ClusterSource.unnamed`)."""
+
+    @property
+    def age(self) -> str:
+        """How long ago somebody looked at it; "" if that is less than :data:`OLD`, or not known."""
+        hours = (datetime.now(UTC) - self.read_at).total_seconds() / 3600 if self.read_at else 0
+        return "" if hours < OLD else f"{hours:.0f} hours" if hours < 48 else f"{hours / 24:.0f} days"
 
 
 @dataclass(frozen=True, slots=True)
@@ -334,12 +340,11 @@ class ClusterSource:
         remarks = (Remark(name, wrong.seen.removeprefix(name).lstrip(",: ")) for name, wrong in unreadable)
         view = replace(_with_releases(known.view, values), remarks=(*known.view.remarks, *remarks))
         check_names(view)
-        notes = tuple(filter(None, map(_age, texts)))
-        dates = [made_at(text.content) for text in texts]
-        return ClusterSnapshot(
-            *(view, self._names() or "pasted text", known.files, known.assumptions, known.unread, notes),
-            read_at=min(filter(None, dates)) if dates and None not in dates else None,
-        )
+        made, name = max(((at, one.name) for one in texts if (at := made_at(one.content))), default=(None, ""))
+        words = self._names() or "pasted text"
+        found = ClusterSnapshot(view, words, known.files, known.assumptions, known.unread, read_at=made)
+        note = f"{name} is {found.age} old: run collect.sh again right before you change anything"
+        return replace(found, notes=(note,)) if found.age else found
 
 
 def _files_in(path: str) -> list[str]:
@@ -384,16 +389,6 @@ def check_names(view: ClusterView) -> None:
                     why="lower-case letters, digits, - and .",
                     todo="paste the lines as kubectl prints them",
                 )
-
-
-def _age(text: Text) -> str:
-    """A note if the file is older than :data:`OLD`; "" if not."""
-    made = made_at(text.content)
-    hours = (datetime.now(UTC) - made).total_seconds() / 3600 if made is not None else 0
-    if hours < OLD:
-        return ""
-    age = f"{hours:.0f} hours" if hours < 48 else f"{hours / 24:.0f} days"
-    return f"{text.name} is {age} old: run collect.sh again right before you change anything"
 
 
 def _flag(name: str) -> str:

@@ -63,7 +63,7 @@ def saved_plan(text: str) -> str:
     from harness.evidence.yaml_loader import load
 
     try:
-        return json.dumps(load(text))
+        return json.dumps(load(re.sub(r"\n---\s*\Z", "\n", text)))
     except yaml.YAMLError as error:
         mark = getattr(error, "problem_mark", None)
         raise ValueError(f"the YAML text is damaged{f' at line {mark.line + 1}' if mark else ''}") from None

@@ -12,7 +12,7 @@ from harness.gate.subject import Subject
 from harness.lint import ERROR, Finding
 from harness.rehearsal.single_run import RunSummary, Verdict
 from harness.rehearsal.statistics import kind_of
-from harness.search.receipt import extent_of
+from harness.search.receipt import EXTENTS, extent_of
 
 PASSED, FAILED, NOTHING = "passed", "failed", "nothing"
 """The verdicts. NOTHING: too little was tried; people read "inconclusive"."""
@@ -115,6 +115,8 @@ class GateResult:
     """Why a program was not run; "" if it was, and for pages."""
     refused: tuple[Refused, ...] = ()
     """What the lab could not do for a program."""
+    at_least: str | None = None
+    """How much has to be tried for a verdict."""
     coverage: tuple[int, int] = (0, 0)
     """How often a kind of fault was tried at a step, and how often it can come at one."""
 
@@ -156,6 +158,9 @@ class GateResult:
             return f"it was not run to its end without a fault{more}"
         if not any(effective.get(name) for name in WITH_FAULTS):
             return f"no fault that was tried had an effect{more}"
+        if self.at_least and EXTENTS.index(self.extent) < EXTENTS.index(self.at_least):
+            cells = " ({:,} of {:,} kinds of faults and steps)".format(*self.coverage) if self.coverage[1] else ""
+            return f"less was tried than --at-least {self.at_least} demands{cells}: allow more time"
         return ""
 
     @property

@@ -112,3 +112,9 @@ def test_a_file_without_the_deployment_says_how_to_read_it() -> None:
     assert "run collect.sh again, or add what this prints: kubectl get" in told
     assert "more: ovnswap explain partly-told" in told
     assert ovnswap("plan", "remove", LEAVER, "cluster.txt").exit_code == ExitCode.REFUSED
+
+
+@pytest.mark.usefixtures("here")
+@pytest.mark.parametrize("words", [("status",), ("check", "remove", LEAVER)])
+def test_an_answer_about_an_old_file_begins_with_its_age(words: tuple[str, ...]) -> None:
+    assert ovnswap(*words, "cluster.txt").stdout.split()[1:3] == ["days", "ago:"]

@@ -47,8 +47,8 @@ def test_a_gate_says_that_its_budget_was_too_small(options: tuple[str, ...], cod
     result = ovnswap(*GATE, *options)
     assert result.exit_code == code, result.output
     first = result.stdout.splitlines()[0]
-    assert first.startswith("verdict: passed: guarded:remove: none of ")
-    assert "not each kind of fault at each step was tried (" in first
+    assert first.startswith(f"verdict: {'inconclusive' if code else 'passed'}: guarded:remove: none of ")
+    assert ("less was tried than --at-least" if code else "not each kind of fault at each step was tried (") in first
 
 
 @pytest.mark.parametrize(
