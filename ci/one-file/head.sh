@@ -8,6 +8,7 @@ if [ ! -O "$place/ovnswap" ]; then # nobody else's file is run
   trap 'rm -rf "$new"' EXIT
   trap 'exit 130' INT TERM HUP
   mkdir -p "$base" && mkdir -m 700 "$new" && tail -n +@LINES@ "$0" | tar -xzof - -C "$new" &&
+    chmod 700 "$new" && touch "$new" && # GNU tar gives it the archive's mode, and its date: it would count as old
     "$new/bin/python3.12" -IS -c '' && mv -T "$new" "$place" 2>/dev/null ||
     [ -O "$place/ovnswap" ] || { # another start may have been faster
       echo "ovnswap: it can't be unpacked to $base, or not run there: copied completely? 150 MB free? noexec? Another place: OVNSWAP_UNPACK=DIRECTORY" >&2

@@ -20,6 +20,9 @@ cp "$file" "$old/bin/ovnswap"
 cp tests/transcripts/clusters/version-1.txt "$old/root/cluster.txt"
 cp tests/runbooks/steps.md "$old/root/"
 
+OVNSWAP_UNPACK=$old/here "$file" --version # with this machine's sh and tar, which are not busybox's
+rm -rf "$old/here"
+
 inside() {
   bwrap --bind "$old" / --proc /proc --dev /dev --tmpfs /dev/shm --unshare-pid --die-with-parent --chdir /root \
     --clearenv --setenv PATH /bin --setenv HOME /root /bin/sh -ec "$1"
@@ -31,7 +34,7 @@ inside 'ovnswap --version
   ovnswap lint steps.md >/dev/null || [ $? = 1 ]
   ovnswap rehearse plan.json cluster.txt --runs 3 || [ $? = 7 ]
   older=/root/.cache/ovnswap/0123456789abcdef-0
-  mkdir "$older" && touch "$older/ovnswap" && touch -d 2020-01-01 "$older" && rm -r /root/.cache/ovnswap/*[!f]-0
+  rm -r /root/.cache/ovnswap/* && mkdir "$older" && touch "$older/ovnswap" && touch -d 2020-01-01 "$older"
   ovnswap --version && [ ! -e "$older" ]'
 
 if [ -n "${OVNSWAP_LAB:-}" ]; then
