@@ -3,28 +3,31 @@
 from __future__ import annotations
 
 import os
+import re
 import shlex
 import time
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
+from itertools import islice, zip_longest
 from math import inf
+from pathlib import Path
 
 from harness.cluster.spec import ClusterSpec
 from harness.commands.output import say
 from harness.commands.programs import VERDICTS, Program, overall
-from harness.commands.same_cluster import typed_with
+from harness.commands.rehearsing import make_directory, put
 from harness.commands.textfiles import TextFiles
 from harness.console.requests import Asked
 from harness.errors import BadInput, ExitCode
 from harness.gate.verdict import LONGEST_STALL
 from harness.lab_api import infrastructure, sandbox
-from harness.lab_api.controllers import FAULTS, Controller, Hit, Ran, Reason, cause, places, run
+from harness.lab_api.controllers import FAULTS, Controller, Hit, Ran, Reason, places, run
 from harness.lab_api.infrastructure import Event
 from harness.lab_api.verdict import short
 from harness.report.page.svg import clock
 from harness.search.worker_pool import campaign, is_cancelled
-from harness.util.shell import clean
-from harness.util.signals import stopping
+from harness.util.shell import clean, word
+from harness.util.signals import Stop, stopping
 
 RUNS = len(FAULTS)
 """So many runs with a fault for each event, if nobody says otherwise: each fault comes once."""
@@ -32,14 +35,16 @@ IDLE = 12
 """So many runs for each processor, if the controller has a clock of its own: then they mostly wait."""
 BESIDE = 3
 """Requests that are shown before the cause of a bad end, and behind it."""
-SHOWN = 8
-"""Lines of what the controller printed that are shown where it ends badly without a fault."""
+SHOWN, LONGEST = 8, 300
+"""Lines of what a controller printed that are shown where it crashes, and characters of each."""
+OF_THE_PROGRAM = ("crashes", "restless")
+"""Ends that say nothing of the cluster."""
 
 
 @dataclass(frozen=True, slots=True)
 class Tried:
     """All runs of one event. ``alone``: nobody did anything about it. ``untried``: so many runs with a fault did not
-    begin in time, or were killed."""
+    begin in time, or were killed. ``typed``: the argument that names just this event."""
 
     name: str
     event: Event
@@ -48,12 +53,16 @@ class Tried:
     hurt: tuple[Ran, ...] = ()
     untried: int = 0
     cause: Asked | None = None
-    """The request after which the first of the bad runs could no longer end well."""
+    """The request without which the first of the bad runs does not come to its harm."""
+    typed: str = ""
 
     def own(self, ran: Ran) -> list[Reason]:
         """The reasons that are the controller's fault: the event alone does not bring them, or much less of them."""
-        alone = {one.kind: one.seconds + LONGEST_STALL for one in self.alone.reasons}
-        return [one for one in ran.reasons if one.kind not in alone or one.seconds > alone[one.kind]]
+        return [
+            one
+            for one in ran.reasons
+            if not any(one.is_like(its) and one.seconds <= its.seconds + LONGEST_STALL for its in self.alone.reasons)
+        ]
 
     @property
     def bad(self) -> list[Ran]:
@@ -61,77 +70,136 @@ class Tried:
 
 
 def known(names: Sequence[str]) -> dict[str, Event]:
-    """The events ``names``: ovnswap's own, and events in files; all of ovnswap's own if none is named. Raises
-    :class:`BadInput`."""
+    """The events ``names``, each by the argument that names it alone: ovnswap's own, those of ``FILE.toml``, or
+    ``FILE.toml:NAME``; all of ovnswap's own if none is named. Raises :class:`BadInput`."""
     ours = infrastructure.read(infrastructure.OURS.read_text(encoding="utf-8"), infrastructure.OURS.name)
     found = dict[str, Event]()
-    for name in names or ours:
-        if name in ours:
-            found[name] = ours[name]
-        elif name.endswith(".toml"):
-            found |= infrastructure.read(TextFiles().read(name, "gate"), name)
-        else:
-            raise BadInput(f"there is no event {name!r}", todo=f"one of: {', '.join(ours)}, or a file of yours.toml")
+    for typed in names or ours:
+        file, name = (typed, "") if typed.endswith(".toml") else typed.rpartition(":")[::2]
+        events = infrastructure.read(TextFiles().read(file, "gate"), file) if file else ours
+        if not events or (name and name not in events):
+            raise BadInput(f"there is no event {typed!r}", todo=f"one of: {', '.join(events or ours)}, or FILE.toml")
+        found |= {f"{file}:{one}" if file else one: events[one] for one in ([name] if name else events)}
     return found
 
 
-def gated(
-    controller: Controller,
-    names: Sequence[str],
-    spec: ClusterSpec,
-    runs: int | None,
-    budget: float | None,
-    jobs: int | None,
-) -> Program:
-    """Each event without a controller, with it, and with ``runs`` faults where that went well; ``budget`` are seconds
-    after which no more begin. Raises :class:`BadInput` where there is no sandbox: then nothing is run."""
+@dataclass(frozen=True, slots=True)
+class Trial:
+    """What to try. ``runs``: so many with a fault for each event, or just ``fault``, which is ``NAME@CHANGE`` or
+    ``none``. ``budget``: seconds after which no more begin. ``options``: the words that name the controller and its
+    cluster on a command line. ``logs``: the directory for what the controller printed in bad runs."""
+
+    spec: ClusterSpec
+    runs: int | None
+    fault: str | None
+    budget: float | None
+    jobs: int | None
+    options: Sequence[str]
+    logs: Path
+
+    def hits(self, changes: Sequence[Asked]) -> list[Hit]:
+        """The faults for an event in which a controller makes these changes. Raises :class:`BadInput`."""
+        if self.fault is None:
+            return places(changes)[: RUNS if self.runs is None else self.runs]
+        name, _, number = self.fault.partition("@")
+        if self.fault == "none":
+            return []
+        if name not in FAULTS or not number.isdecimal():
+            raise BadInput(f"{self.fault!r} is no fault", todo=f"none, or NAME@CHANGE with one of: {', '.join(FAULTS)}")
+        return [Hit(name, int(number), next((one.what for one in changes if one.number == int(number)), "unknown"))]
+
+    def again(self, one: Tried, ran: Ran) -> str:
+        """The command for just this run."""
+        fault = f"{ran.hit.fault}@{ran.hit.number}" if ran.hit else "none"
+        return " ".join(map(word, ["ovnswap", "gate", one.typed, *self.options, "--fault", fault]))
+
+    def log(self, one: Tried, ran: Ran) -> Path:
+        fault = f"-{ran.hit.fault}-{ran.hit.number}" if ran.hit else ""
+        return self.logs / f"{re.sub(r'[^-.A-Za-z0-9]', '_', one.typed)[-100:]}{fault}.log"
+
+
+def gated(controller: Controller, names: Sequence[str], trial: Trial) -> Program:
+    """Each event without a controller, with it, and with faults where that went well. Raises :class:`BadInput` where
+    there is no sandbox: then nothing is run."""
     sandbox.require()
-    began, events = time.monotonic(), known(names)
-    jobs = jobs or (os.cpu_count() or 1) * (1 if controller.is_python else IDLE)
+    trial.hits(())
+    began, events, spec = time.monotonic(), known(names), trial.spec
+    jobs = trial.jobs or (os.cpu_count() or 1) * (1 if controller.is_python else IDLE)
     if not spec.nodes:
         spec = replace(spec, spares=spec.members)
         spares = spec.node_names()[spec.members :]
         spec = replace(spec, down=spares, deleted=spares)  # new machines, which nobody knows yet
     with stopping() as stop:
-        both = ((one, event, spec, None) for event in events.values() for one in (None, controller))
+        both = ((one, event, spec, None, None) for event in events.values() for one in (None, controller))
         first = [ran for _, ran in campaign(_run, both, jobs, stop)]
         found = list[Tried]()
-        for (name, event), alone, calm in zip(events.items(), first[::2], first[1::2], strict=False):
+        for (typed, event), alone, calm in zip(events.items(), first[::2], first[1::2], strict=False):
+            if stop.heard and not (alone and calm and not alone.stopped and not calm.stopped):
+                continue
             if alone is None or calm is None:
-                raise BadInput(f"the process of a run of {name} was killed", todo="give --jobs less")
-            found.append(Tried(name, event, alone, calm))
-            say(f"{name}: {_verdict(found[-1])}")
-        places_of = {
-            one.name: places(one.calm.changes)[: RUNS if runs is None else runs] for one in found if not one.bad
-        }
-        work: list[Work] = [(controller, events[name], spec, hit) for name, hits in places_of.items() for hit in hits]
-        until = began + budget if budget else inf
-        hurt = [*campaign(_run, work, jobs, stop, until)]
-        for number, one in enumerate(found):
-            mine = [ran for (_, event, *_), ran in hurt if event is one.event and ran is not None]
-            found[number] = replace(one, hurt=tuple(mine), untried=len(places_of.get(one.name, ())) - len(mine))
-        bad = [one for one in found if one.bad and time.monotonic() < until]
-        asked = [(controller, one.event, spec, one.bad[0]) for one in bad]
-        for (_, event, *_), last in campaign(_cause, asked, jobs, stop):
-            found = [replace(one, cause=last) if one.event is event else one for one in found]
+                raise BadInput(f"the process of a run of {typed} was killed", todo="give --jobs less")
+            found.append(Tried(typed.rpartition(":")[2], event, alone, calm, typed=typed))
+            say(f"{found[-1].name}: {_verdict(found[-1])}")
+        hits = [[] if one.bad and trial.fault is None else trial.hits(one.calm.changes) for one in found]
+        work: list[Work] = [
+            (controller, one.event, spec, hit, None) for one, own in zip(found, hits, strict=True) for hit in own
+        ]
+        until = began + trial.budget if trial.budget else inf
+        hurt = iter([ran for _, ran in campaign(_run, work, jobs, stop, until)])
+        for number, own in enumerate(hits):
+            mine = tuple(ran for ran in islice(hurt, len(own)) if ran is not None and not ran.stopped)
+            found[number] = replace(found[number], hurt=mine, untried=len(own) - len(mine))
+        found = with_causes(controller, spec, found, jobs, stop, until)
         code = ExitCode.INTERRUPTED if stop.heard else overall(_code(one) for one in found)
-    return Program(
-        shlex.split(controller.command)[0],
-        code,
-        tuple(_lines(controller, found, code, time.monotonic() - began)),
-        _data(controller, found, code),
-    )
+    for one in found:
+        for ran in one.bad:
+            make_directory(trial.logs)
+            put(trial.log(one, ran), ran.output)
+    lines = _lines(controller, found, code, time.monotonic() - began, trial)
+    return Program(shlex.split(controller.command)[0], code, tuple(lines), _data(controller, found, code, trial))
 
 
-Work = tuple[Controller | None, Event, ClusterSpec, Hit | None]
+def with_causes(
+    controller: Controller, spec: ClusterSpec, found: Sequence[Tried], jobs: int, stop: Stop, until: float = inf
+) -> list[Tried]:
+    """``found``, each with the cause of its first bad run. That run is made again with a controller that ends after a
+    part of its changes, at as many places at once as there are ``jobs``. The cause is the change with which the same
+    harm comes, and before which it does not. Crashes and unrest are no state of the cluster, and have none."""
+    asked = (at for at, one in enumerate(found) if one.bad and one.own(one.bad[0])[0].end not in OF_THE_PROGRAM)
+    bounds = {at: (0, len(found[at].bad[0].changes) + 1) for at in asked}  # so many changes do no harm; so many do
+    last = dict[int, Asked]()
+    while left := {at: (good, bad) for at, (good, bad) in bounds.items() if bad - good > 1}:
+        parts = max(1, jobs // len(left)) + 1
+        cuts = [
+            (at, cut)
+            for at, (good, bad) in left.items()
+            for cut in sorted({good + (bad - good) * part // parts for part in range(1, parts)} - {good})
+        ]
+        work = [(controller, found[at].event, spec, found[at].bad[0].hit, cut) for at, cut in cuts]
+        again = [ran for _, ran in campaign(_run, work, jobs, stop, until)]
+        for (at, cut), ran in zip_longest(cuts, again):
+            if ran is None or ran.stopped:
+                bounds.pop(at, None)
+            elif at in bounds and cut < bounds[at][1]:
+                harm = found[at].own(found[at].bad[0])[0]
+                is_bad = any(map(harm.is_like, ran.reasons)) and bool(ran.changes)
+                bounds[at] = (bounds[at][0], cut) if is_bad else (cut, bounds[at][1])
+                last |= {at: ran.changes[-1]} if is_bad else {}
+    causes = {at: _the_same(last[at], found[at].bad[0], bad) for at, (_, bad) in bounds.items() if at in last}
+    return [replace(one, cause=causes.get(at)) for at, one in enumerate(found)]
+
+
+def _the_same(change: Asked, ran: Ran, count: int) -> Asked:
+    """The change of ``ran`` that is like ``change`` of another run: a program's threads keep no order."""
+    alike = [one for one in ran.changes if one.what == change.what]
+    return min(alike, key=lambda one: abs(ran.changes.index(one) + 1 - count), default=ran.changes[count - 1])
+
+
+Work = tuple[Controller | None, Event, ClusterSpec, Hit | None, int | None]
 
 
 def _run(work: Work) -> Ran:
-    return run(*work, stopped=is_cancelled)
-
-
-def _cause(work: tuple[Controller, Event, ClusterSpec, Ran]) -> Asked | None:
-    return cause(*work, stopped=is_cancelled)
+    return run(*work[:4], stopped=is_cancelled, until=work[4])
 
 
 def _code(one: Tried) -> ExitCode:
@@ -142,7 +210,9 @@ def _verdict(one: Tried) -> str:
     return next((reason.end for reason in one.own(one.calm)), "passed")
 
 
-def _lines(controller: Controller, found: Sequence[Tried], code: ExitCode, seconds: float) -> Iterable[str]:
+def _lines(
+    controller: Controller, found: Sequence[Tried], code: ExitCode, seconds: float, trial: Trial
+) -> Iterable[str]:
     """The result for people."""
     if not found:
         yield f"{VERDICTS[code]}: {clean(controller.command)}: no event was tried to its end"
@@ -158,46 +228,59 @@ def _lines(controller: Controller, found: Sequence[Tried], code: ExitCode, secon
         hurt = [f"{good} of {len(one.hurt)} passed"] if one.hurt else []
         hurt += [f"{one.untried} not tried: give --time-budget more, or --jobs less"] if one.untried else []
         yield f"{one.name:{width}}{alone:12}{_verdict(one):10}{', '.join(hurt) or 'none'}"
+    yield ""
+    yield f"rights: {f'those of the ServiceAccount {found[0].calm.account}' if found[0].calm.account else 'all'}"
+    yield from (f"not applied, as a lab has no such thing: {clean(one)}" for one in found[0].calm.left_out)
+    yield from (f"refused: {clean(act)}" for act in dict.fromkeys(act for one in found for act in one.calm.refused))
+    for one in found:
+        if one.calm.reasons and not one.own(one.calm):
+            yield f"note: {one.name} ends {one.calm.reasons[0].end} with it too: not its fault, and it does not help"
     for one in found:
         for ran in one.bad:
             yield ""
             yield f"{one.name}{f', {clean(str(ran.hit))}' if ran.hit else ''}"
-            for reason in one.own(ran):
-                yield f"  {reason.end}: {clean(reason.words)}"
-                if one.cause is None or ran is not one.bad[0]:
-                    yield f"    the controller's last request before that: {clean(reason.last)}"
+            yield from (f"  {reason.end}: {clean(reason.words)}" for reason in one.own(ran))
             if one.cause is not None and ran is one.bad[0]:
-                yield "  caused by a request of the controller; had it ended before, all would be well:"
+                yield "  cause (>): if the controller ends before it, the first of these does not come"
                 yield from (f"    {line}" for line in _around(one.cause, ran))
-            if ran.hit is None:
+                yield f"  at that request {ran.seen[one.cause.number]}"
+            elif ran.changes:
+                yield f"  no cause is known; the last request before that: {clean(one.own(ran)[0].last)}"
+            if one.own(ran)[0].end == "crashes":
                 yield "  it printed last:"
-                yield from (f"    {clean(line)}" for line in ran.output.splitlines()[-SHOWN:])
-    if code is ExitCode.FAILED:
-        yield ""
-        yield f"again: {typed_with()}"
+                yield from (f"    {clean(line)[:LONGEST]}" for line in ran.output.splitlines()[-SHOWN:])
+            yield f"  log:   {clean(str(trial.log(one, ran)))}"
+            yield f"  again: {clean(trial.again(one, ran))}"
 
 
 def _around(cause: Asked, ran: Ran) -> Iterable[str]:
-    """The request that is the cause, and those beside it."""
+    """The request that is the cause, those beside it, and what the event did last before it and meanwhile."""
     at = ran.changes.index(cause)
-    for one in ran.changes[max(0, at - BESIDE) : at + BESIDE + 1]:
-        yield f"{'>' if one is cause else ' '} {clock(one.at)} {clean(short(one.what))}"
+    shown = ran.changes[max(0, at - BESIDE) : at + BESIDE + 1]
+    lines = [(one.at, ">" if one is cause else " ", short(one.what)) for one in shown]
+    steps = [one for one in ran.happened if one[0] <= shown[0].at][-1:]
+    steps += [one for one in ran.happened if shown[0].at < one[0] <= shown[-1].at]
+    lines = sorted([*((when, " ", f"(the event: {words})") for when, words in steps), *lines], key=lambda one: one[0])
+    return (f"{mark} {clock(when)} {clean(words)}" for when, mark, words in lines)
 
 
-def _data(controller: Controller, found: Sequence[Tried], code: ExitCode) -> dict[str, object]:
+def _data(controller: Controller, found: Sequence[Tried], code: ExitCode, trial: Trial) -> dict[str, object]:
     """The same for programs."""
 
-    def told(ran: Ran) -> dict[str, object]:
+    def told(tried: Tried, ran: Ran) -> dict[str, object]:
         reasons = [{"end": one.end, "reason": one.words, "lastRequest": one.last} for one in ran.reasons]
-        return {"fault": str(ran.hit) if ran.hit else None, "reasons": reasons, "digest": ran.digest}
+        more = {"log": str(trial.log(tried, ran)), "again": trial.again(tried, ran)} if ran in tried.bad else {}
+        found = {"fault": str(ran.hit) if ran.hit else None, "reasons": reasons, "digest": ran.digest}
+        return {**found, "refused": list(ran.refused), **more}
 
     events = [
         {
             "event": one.name,
             "verdict": VERDICTS[_code(one)],
-            "alone": told(one.alone),
-            "runs": [*map(told, (one.calm, *one.hurt))],
-            "cause": {"request": one.cause.what, "at": one.cause.at} if one.cause is not None else None,
+            "alone": told(one, one.alone),
+            "runs": [told(one, ran) for ran in (one.calm, *one.hurt)],
+            "cause": one.cause
+            and {"request": one.cause.what, "at": one.cause.at, "seen": one.bad[0].seen[one.cause.number]},
         }
         for one in found
     ]

@@ -14,7 +14,7 @@ from typing import Any
 import click
 
 from harness import runbook
-from harness.cluster.spec import ClusterSpec
+from harness.cluster.spec import TODAY, ClusterSpec
 from harness.collect import is_cluster_file
 from harness.commands import programs, twin
 from harness.commands.at_least import at_least_option, enough
@@ -24,6 +24,7 @@ from harness.commands.output import check_writable, say, write
 from harness.commands.programs import Program
 from harness.commands.rehearse import seconds_of
 from harness.commands.rehearsing import TELL_EVERY, make_directory, put
+from harness.commands.run_options import state_directory
 from harness.commands.source import versions_of
 from harness.commands.terminal import latest
 from harness.commands.textfiles import name_of
@@ -100,8 +101,9 @@ CODES = {PASSED: ExitCode.OK, FAILED: ExitCode.FAILED, NOTHING: ExitCode.INCONCL
     "--manifests",
     type=click.Path(exists=True, path_type=Path),
     metavar="PATH",
-    help="With --controller: apply these objects first.",
+    help="With --controller: apply these objects first; it gets the rights, variables and files of its pod there.",
 )
+@click.option("--fault", metavar="NAME@CHANGE|none", help="With --controller: only this fault, as a report names it.")
 @click.option("--strict", is_flag=True, help="Warnings of lint fail as errors do.")
 @click.option("--sandbox", is_flag=True, help="End with 2 if there is no sandbox, in place of only reading programs.")
 @click.option(
@@ -146,6 +148,8 @@ def gate(context: click.Context, /, subjects: tuple[str, ...], base: str | None,
     values["froms"] = (*values["froms"], *last)
     if controller is not None:
         context.exit(_run_controller(controller, subjects, values, form, path))
+    if values["fault"]:
+        raise BadInput("--fault has no effect without --controller", todo="leave it out")
     values["arguments"] = context.meta[programs.ARGUMENTS]
     if values.pop("as_is"):
         context.exit(_run_as_is(subjects, values, form, path))
@@ -313,8 +317,13 @@ def _run_controller(command: str, events: Sequence[str], values: dict[str, Any],
 
     controller = Controller(command, Path.cwd(), values["manifests"] and values["manifests"].absolute())
     budget = seconds_of(values["time_budget"]) if values["time_budget"] not in (None, "all") else None
-    where = _where(values, _home(values))
-    found = controllers.gated(controller, events, where, values["runs"], budget, values["jobs"])
+    where = _home(values) or replace(_where(values, None), versions=versions_of(values, TODAY))
+    given = [(name, values[name]) for name in ("manifests", "members", "kubernetes", "kube_ovn", "ovs") if values[name]]
+    given = [("controller", command), *given, *(("from", name) for name in values["froms"])]
+    options = [word for name, value in given for word in (f"--{name.replace('_', '-')}", str(value))]
+    logs = values["report"] or state_directory() / f"gate-{time.strftime('%Y%m%d-%H%M%S')}-{os.getpid()}"
+    trial = controllers.Trial(where, values["runs"], values["fault"], budget, values["jobs"], options, logs)
+    found = controllers.gated(controller, events, trial)
     _keep([], [found], values["report"], values["job_summary"])
     write(_rendered([], [found], form), path)
     return found.code

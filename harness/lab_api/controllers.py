@@ -3,27 +3,30 @@
 from __future__ import annotations
 
 import hashlib
+import json
 import math
+import os
 import re
 import shlex
 import shutil
 import time
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import ExitStack
-from dataclasses import dataclass
+from dataclasses import dataclass, field, replace
 from functools import partial
 from pathlib import Path
 from typing import NamedTuple
 
-from harness.cluster import DATABASES, Database
+from harness.cluster import CENTRAL, DATABASES, Database
 from harness.cluster.faults import Fault, FaultKind, FaultPlan, TimedFault
 from harness.cluster.spec import ClusterSpec
 from harness.console.requests import Asked
 from harness.console.times import Times
-from harness.errors import BadInput
+from harness.errors import BadInput, reading
 from harness.gate.verdict import LONGEST_STALL
 from harness.invariants import CATALOGUE, Grade
 from harness.lab_api import sandbox
+from harness.lab_api.controller_pod import ControllerPod, for_a_lab, objects_at, objects_in, pod_of
 from harness.lab_api.driven import DrivenTimes
 from harness.lab_api.folders import HOST, KUBECONFIG
 from harness.lab_api.infrastructure import Event, leaves_majority
@@ -50,9 +53,16 @@ MAY_LAG = 600.0
 """Seconds of ours that a run may take longer than its cluster seconds."""
 ACCOUNT = "/var/run/secrets/kubernetes.io/serviceaccount"
 SIGNS = ("/leases", "/events")
-"""Parts of the URLs by which a controller only says that it lives, and what it has done."""
+"""Parts of the URLs by which a controller only says that it lives, and what it has done: no changes."""
 OWN_NOTES = ("/nodes/", "/namespaces/default/")
 """Parts of the URLs of other changes that do nothing to ovn-central: faults come there last."""
+
+SAME_MOMENT = 60.0
+"""Cluster seconds within which the same harm in two runs counts as one."""
+KEPT = ("HOME", "KUBECONFIG", "PATH")
+"""Variables of the sandbox that manifests do not change."""
+LONGEST_LOG = 16 * 1024**2
+"""Bytes of a controller's output that are kept, from its end."""
 
 STALE = 45.0
 """Cluster seconds without an event: after so many client-go notices that a connection is dead (readIdleTimeoutSeconds
@@ -99,9 +109,9 @@ class Controller:
         with self.program.open("rb") as file:
             return b"python" in file.readline(200) and file.seek(0) == 0 and file.read(2) == b"#!"
 
-    def surroundings(self, lab: Stage) -> list[str]:
+    def surroundings(self, lab: Stage, pod: ControllerPod) -> list[str]:
         """bubblewrap's options for what it finds: its directory without hidden names, its virtual environment, and what
-        a pod knows of its cluster."""
+        its ``pod`` has."""
         program, found = self.program, list[str]()
         if self.directory in (Path.home(), Path("/")):
             raise BadInput(f"{self.directory} is no place for a controller", todo="type this in its own directory")
@@ -113,14 +123,17 @@ class Controller:
         needed = sandbox.environment(program) or [str(program)]
         for name in [*needed, *([str(self.manifests)] if self.manifests else [])]:
             found += ["--ro-bind", name, name]
-        account = lab.folder / "account"
-        account.mkdir(exist_ok=True)
+        token = lab.server.token_for(pod.namespace, pod.account) if pod.account else lab.server.token
+        lab.server.write_kubeconfig(lab.folder / KUBECONFIG, sandbox.API, token)
         authority = (lab.folder / KUBECONFIG).with_suffix(".crt").read_text()
-        known = {"token": lab.server.token, "ca.crt": authority, "namespace": lab.cluster.spec.namespace}
-        for name, text in known.items():
-            (account / name).write_text(text)
-        found += ["--ro-bind", str(account), ACCOUNT, "--chdir", str(self.directory)]
-        variables = {"KUBERNETES_SERVICE_HOST": HOST, "KUBERNETES_SERVICE_PORT": str(sandbox.API)}
+        known = {"token": token, "ca.crt": authority, "namespace": pod.namespace}
+        files = {**pod.files, **{f"{ACCOUNT}/{name}": text.encode() for name, text in known.items()}}
+        for number, (name, content) in enumerate(files.items()):
+            (lab.folder / f"mounted-{number}").write_bytes(content)
+            found += ["--ro-bind", str(lab.folder / f"mounted-{number}"), name]
+        found += ["--chdir", str(self.directory)]
+        variables = {name: value for name, value in pod.variables.items() if name not in KEPT}
+        variables |= {"KUBERNETES_SERVICE_HOST": HOST, "KUBERNETES_SERVICE_PORT": str(sandbox.API)}
         variables |= {"PYTHONHASHSEED": "0", "PYTHONPATH": "/lab/inside", "PYTHONUNBUFFERED": "1"}
         if isinstance(lab.times, DrivenTimes):
             found += ["--ro-bind", str(lab.folder / "clock"), "/lab/clock"]
@@ -140,22 +153,25 @@ class Hit(NamedTuple):
 
 class Reason(NamedTuple):
     """Why a run ended badly: in one word, in words, and what the controller had asked for last. ``seconds``: how long a
-    database took no writes."""
+    database took no writes, from ``at`` on."""
 
     end: str
     words: str
     last: str
     seconds: float = 0.0
+    at: float = 0.0
 
-    @property
-    def kind(self) -> tuple[str, str]:
-        """The same for the same harm at another moment."""
-        return self.end, _TIMES.sub("", self.words)
+    def is_like(self, other: Reason) -> bool:
+        """Whether it is the same harm, at about the same moment."""
+        same = (self.end, _TIMES.sub("", self.words)) == (other.end, _TIMES.sub("", other.words))
+        return same and abs(self.at - other.at) <= SAME_MOMENT
 
 
 @dataclass(frozen=True, slots=True)
 class Ran:
-    """``reasons``: the worst first. ``digest`` is the same for runs in which the same happened."""
+    """``reasons``: the worst first. ``digest`` is the same for runs in which the same happened. ``seen`` has for each
+    change's number what the cluster was like then, and what the controller knew. ``account``: whose rights it had, and
+    ``refused`` what these did not allow. ``happened``: the steps of the event."""
 
     hit: Hit | None
     reasons: tuple[Reason, ...]
@@ -164,6 +180,12 @@ class Ran:
     digest: str
     seconds: float
     stopped: bool = False
+    seen: Mapping[int, str] = field(default_factory=dict)
+    account: str = ""
+    refused: tuple[str, ...] = ()
+    happened: tuple[tuple[float, str], ...] = ()
+    left_out: tuple[str, ...] = ()
+    """Objects of its manifests that a lab does not have."""
 
 
 def places(changes: Sequence[Asked]) -> list[Hit]:
@@ -190,9 +212,14 @@ class _Instances:
         self._lab = lab
         self._controller = controller
         self._stack = stack
-        self._options = controller.surroundings(lab)
         self._path = f"/lab/programs:/lab/plugins:{shlex.quote(str(controller.program.parent))}"
-        self._output = stack.enter_context((lab.folder / "output").open("wb"))
+        self._output = stack.enter_context((lab.folder / "output").open("ab"))
+        self.left_out: Sequence[str] = ()
+        self.pod = ControllerPod(lab.cluster.spec.namespace)
+        self._options = controller.surroundings(lab, self.pod)
+        if controller.manifests is not None:
+            self._install(controller.manifests)
+            self._options = controller.surroundings(lab, self.pod)
 
     def start(self, command: str = "") -> sandbox.Sandbox:
         words = ["sh", "-c", f"PATH={self._path}:$PATH; exec {command or self._controller.command}"]
@@ -213,18 +240,32 @@ class _Instances:
                 self._lab.boxes.remove(box)
                 self.start()
 
-    def apply_manifests(self) -> None:
-        """Raises :class:`BadInput` with what kubectl says against them."""
-        path = self._controller.manifests
-        if path is None:
-            return
-        how = "-k" if (path / "kustomization.yaml").is_file() else "-R -f"
-        apply = f"kubectl apply --validate=false {how} {shlex.quote(str(path))}"
-        box = self.start(f"sh -c {shlex.quote(f'{apply} || {apply}')}")  # an object may stand before its definition
-        code = box.process.wait()
+    def _install(self, path: Path) -> None:
+        """Apply the manifests at ``path``, and take the controller's pod from them. Raises :class:`BadInput`."""
+        lab, namespace = self._lab, self._lab.cluster.spec.namespace
+        if (path / "kustomization.yaml").is_file():
+            objects = objects_in(self._kubectl(f"kustomize {shlex.quote(str(path))} 2>/tmp/e || ! cat /tmp/e"), path)
+        else:
+            objects = objects_at(path)
+        with reading(str(path)):
+            self.pod = pod_of(objects, self._controller.program.name, namespace)
+            rounds, self.left_out = for_a_lab(objects, {one.kind for one in lab.server.objects.resources}, namespace)
+        file = lab.folder / "manifests.json"
+        self._options += ["--ro-bind", str(file), "/lab/manifests.json"]
+        for items in filter(None, rounds):
+            file.write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": items}, default=str))
+            self._kubectl("apply --validate=false --server-side --force-conflicts -f /lab/manifests.json >/dev/null")
+
+    def _kubectl(self, words: str) -> str:
+        """What kubectl prints in the sandbox. Raises :class:`BadInput` with that if it fails."""
+        box = self.start(f"sh -c {shlex.quote(f'kubectl {words}')}")
+        code, said = box.process.wait(), (self._lab.folder / "output").read_text(encoding="utf-8", errors="replace")
         self._lab.boxes.remove(box)
+        self._output.truncate(0)
         if code:
-            raise BadInput(f"kubectl can't apply {path}", why=self._lab.printed()[-500:], todo="mend --manifests")
+            seen = f"kubectl can't apply {self._controller.manifests}"
+            raise BadInput(seen, why=" ".join(said.split())[:500], todo="correct --manifests")
+        return said
 
 
 def run(
@@ -246,12 +287,8 @@ def run(
         if isinstance(lab.times, DrivenTimes):
             lab.times.show(lab.folder / "clock")
         running = _Instances(lab, controller, stack) if controller is not None else None
-        effective = set[int]()
-        if running is not None:
-            running.apply_manifests()
-            _hurt(lab, hit)
-            _follow(lab, running, effective, until)
-        first, ends = len(lab.server.asked), _begin(lab, event)
+        follower = _Follower(lab, running, hit, until)
+        ends = _begin(lab, event)
         if running is not None:
             for _ in range(2 if hit is not None and hit.fault == "second" else 1):
                 running.start()
@@ -266,32 +303,22 @@ def run(
                 time.sleep(0.05)
         lab.boxes.clear()
         stack.close()
-        changes = tuple(one for one in lab.server.asked[first:] if one.number in effective)
+        changes = tuple(follower.changes)
         died = running.ends[hit is not None :] if running is not None else []
         calm = (hit is None or hit.fault not in OF_SERVERS) and leaves_majority(event, spec.members)
         reasons = tuple(_reasons(lab, changes, died, calm=calm, over=over or bool(died) or stopped()))
         text = repr([[(one.at, one.what, one.by) for one in changes], reasons, lab.books.infrastructure.happened])
         digest = hashlib.sha256(text.encode()).hexdigest()[:12]
-        return Ran(hit, reasons, changes, lab.printed(), digest, time.monotonic() - began, stopped())
-
-
-def cause(
-    controller: Controller, event: Event, spec: ClusterSpec, ran: Ran, stopped: Callable[[], bool] = lambda: False
-) -> Asked | None:
-    """The change after which ``ran`` could no longer end well: runs are made again in which the controller ends after a
-    part of its changes. None if it has made none, if the end is no state of the cluster, or if the controller has a
-    clock of its own, with which this would take hours."""
-    good, bad = 0, len(ran.changes)
-    if not bad or ran.reasons[0].end in ("crashes", "restless") or not controller.is_python:
-        return None
-    while bad - good > 1 and not stopped():
-        until = (good + bad) // 2
-        again = run(controller, event, spec, ran.hit, stopped=stopped, until=until)
-        if any(reason.end == ran.reasons[0].end for reason in again.reasons):
-            bad = until
-        else:
-            good = until
-    return ran.changes[bad - 1]
+        with (lab.folder / "output").open("rb") as file:
+            file.seek(max(0, file.seek(0, os.SEEK_END) - LONGEST_LOG))
+            output = file.read().decode(errors="replace")
+        return Ran(
+            *(hit, reasons, changes, output, digest, time.monotonic() - began, stopped(), follower.seen),
+            account=f"{running.pod.namespace}/{running.pod.account}" if running and running.pod.account else "",
+            refused=tuple(str(act) for _, act in lab.server.access.refused),
+            left_out=tuple(running.left_out) if running else (),
+            happened=tuple(lab.books.infrastructure.happened),
+        )
 
 
 def _reasons(lab: Stage, changes: Sequence[Asked], died: Sequence[int], *, calm: bool, over: bool) -> Iterator[Reason]:
@@ -309,9 +336,12 @@ def _reasons(lab: Stage, changes: Sequence[Asked], died: Sequence[int], *, calm:
         yield Reason("crashes", f"the controller ended {len(died)} times, with exit code {died[-1]}", last)
     if not over:
         yield Reason("restless", f"the controller never waits: {now:.0f} s of the cluster took {MAY_LAG:.0f} s", last)
+    nb, sb = (sorted(judged.end.members.get(database.value, ())) for database in DATABASES)
+    if nb and sb and nb != sb:
+        yield Reason("stuck", f"nb and sb have different members: {', '.join(nb)} and {', '.join(sb)}", last)
     for words in (*judged.end.problems, *filter(_is_disorder, judged.end.violations)):
         yield Reason("stuck", words, last)
-    late = sum(one.at > now - LAST and not _is_note(one, SIGNS) for one in changes)
+    late = sum(one.at > now - LAST for one in changes)
     if late > FEW:
         yield Reason("restless", f"{late} changes in the last {LAST:.0f} s, though nothing happens", last)
 
@@ -347,11 +377,11 @@ def _unsafe(judged: Judged, changes: Sequence[Asked], *, calm: bool) -> Iterator
         if lost is not None:
             seconds = judged.history.longest_stall(database)
             words = f"{database} loses its majority at {clock(lost)}, and takes no writes for {seconds:.0f} s"
-            yield Reason("unsafe", words, _last(changes, lost), seconds)
+            yield Reason("unsafe", words, _last(changes, lost), seconds, lost)
         elif stalls:
             seconds = stalls[0][1] - stalls[0][0]
             words = f"{database} takes no writes for {seconds:.0f} s, from {clock(stalls[0][0])} on"
-            yield Reason("unsafe", words, _last(changes, stalls[0][0]), seconds)
+            yield Reason("unsafe", words, _last(changes, stalls[0][0]), seconds, stalls[0][0])
 
 
 def _is_disorder(violation: str) -> bool:
@@ -366,58 +396,58 @@ def _last(changes: Sequence[Asked], until: float) -> str:
     return f"{short(asked[-1].what)}, at {clock(asked[-1].at)}" if asked else "none"
 
 
-def _is_note(asked: Asked, parts: Sequence[str] = (*SIGNS, *OWN_NOTES)) -> bool:
-    return any(part in asked.what for part in parts)
+def _is_note(asked: Asked) -> bool:
+    return any(part in asked.what for part in OWN_NOTES)
 
 
-def _follow(lab: Stage, running: _Instances, effective: set[int], until: int | None) -> None:
-    """Collect the numbers of the requests that changed something: an object's version, or what a command in a pod can
-    reach. To apply the same object again is how controllers work, and changes nothing."""
-    before, after, version = lab.server.before_change, lab.server.after_change, 0
+class _Follower:
+    """Numbers the controller's requests, lets the fault come at its number, and collects the requests that changed
+    something: an object's version, or what a command in a pod can reach. To apply the same object again is how
+    controllers work, and changes nothing. After ``until`` changes the controller is ended."""
 
-    def asked(change: Asked) -> None:
-        nonlocal version
-        before(change)
+    def __init__(self, lab: Stage, running: _Instances | None, hit: Hit | None, until: int | None) -> None:
+        self.changes: list[Asked] = []
+        self.seen: dict[int, str] = {}
+        self._lab, self._running, self._hit, self._until = lab, running, hit, until
+        self._open: dict[int, tuple[Asked, int]] = {}
+        """Requests that are being carried out, by the server's number: with ours, and the objects' version before."""
+        self._silent = ""
+        lab.server.before_change, lab.server.after_change = self._before, self._after
+
+    def _before(self, asked: Asked) -> None:
+        if not asked.what.startswith("exec ") and any(part in asked.what for part in SIGNS):
+            return
+        lab, number = self._lab, len(self.seen) + 1
+        pods = [pod for pod in lab.cluster.view().pods_of(CENTRAL) if pod.active]
+        ready = f"{sum(pod.ready for pod in pods)} of {len(pods)} pods of ovn-central were Ready"
+        self.seen[number] = f"{ready}; {self._silent if lab.server.objects.silent else 'its watches were up to date'}"
+        fault = self._fault(number)
+        if fault == "stale":
+            lab.server.objects.fall_silent(STALE)
+            self._silent = f"its watches were stale since {clock(asked.at)}, when {ready}"
+        elif fault in OF_SERVERS and (pair := lab.cluster.view().leader(Database.NB)):
+            lab.cluster.inject(Fault(FaultKind.CRASH if fault == "crash" else FaultKind.PARTITION, (pair[0],)))
+            if fault == "cut-off":
+                lab.cluster.arm(FaultPlan((TimedFault(CUT_OFF, Fault(FaultKind.HEAL)),)))
         lab.server.objects.refresh()
-        version = lab.server.objects.version
+        self._open[asked.number] = replace(asked, number=number), lab.server.objects.version
 
-    def done(change: Asked) -> None:
-        written = {one.item["metadata"]["name"] for one in lab.server.objects.since(version)}
+    def _after(self, asked: Asked) -> None:
+        if asked.number not in self._open or self._running is None or self._running.is_over:
+            return
+        change, version = self._open.pop(asked.number)
+        written = {one.item["metadata"]["name"] for one in self._lab.server.objects.since(version)}
         if change.what.startswith(("PATCH ", "PUT ")):
             written &= {*change.what.split("/")}  # others may have written meanwhile
         if written or change.what.startswith("exec "):
-            effective.add(change.number)
-        if until is not None and len(effective) >= until:
-            running.is_over = True
-            for box in lab.boxes:
+            self.changes.append(change)
+        self._running.is_over = len(self.changes) == self._until
+        if self._running.is_over or self._fault(change.number) == "killed":
+            for box in self._lab.boxes:
                 box.process.kill()
-        after(change)
-
-    lab.server.before_change, lab.server.after_change = asked, done
-
-
-def _hurt(lab: Stage, hit: Hit | None) -> None:
-    """Let the fault come at its change."""
-    if hit is None:
-        return
-
-    def before(asked: Asked) -> None:
-        if asked.number != hit.number:
-            return
-        if hit.fault == "stale":
-            lab.server.objects.fall_silent(STALE)
-        pair = lab.cluster.view().leader(Database.NB)
-        if pair is not None and hit.fault == "crash":
-            lab.cluster.inject(Fault(FaultKind.CRASH, (pair[0],)))
-        elif pair is not None and hit.fault == "cut-off":
-            lab.cluster.inject(Fault(FaultKind.PARTITION, (pair[0],)))
-            lab.cluster.arm(FaultPlan((TimedFault(CUT_OFF, Fault(FaultKind.HEAL)),)))
-
-    def after(asked: Asked) -> None:
-        if asked.number == hit.number and hit.fault == "answer-lost":
+                box.process.wait()
+        if self._fault(change.number) == "answer-lost":
             raise ConnectionResetError
-        for box in lab.boxes if asked.number == hit.number and hit.fault == "killed" else ():
-            box.process.kill()
-            box.process.wait()
 
-    lab.server.before_change, lab.server.after_change = before, after
+    def _fault(self, number: int) -> str:
+        return self._hit.fault if self._hit is not None and self._hit.number == number else ""

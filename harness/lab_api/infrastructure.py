@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import re
 import tomllib
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
 from pathlib import Path
 from typing import Any, NamedTuple, cast
 
+from fake_kube import patches
 from fake_kube.answers import Refusal
 from harness.cluster import Database, health
 from harness.cluster.faults import Fault, FaultKind
@@ -23,11 +25,21 @@ SETTLES_IN = 300.0
 """Cluster seconds that a machine may take to be Ready."""
 DRAINS = 1800.0
 """The same until a drained node is empty. Cluster API waits for ever if nobody sets nodeDrainTimeout."""
-ACTS = ("start", "stop", "label", "cordon", "drain", "delete")
+REBOOTS = 120.0
+"""Cluster seconds for which a machine that reboots is away."""
+ACTS = ("start", "stop", "reboot", "label", "taint", "cordon", "uncordon", "drain", "delete")
+_KEY = r"[A-Za-z0-9][-\w./]*"
+_STEP = re.compile(
+    rf"wait \d+|(?:{'|'.join(one for one in ACTS if one != 'taint')}) \S+|label \S+ {_KEY}(?:=[-\w.]*|-)"
+    rf"|taint \S+ {_KEY}(?:(?:=[-\w.]*)?:(?:NoSchedule|PreferNoSchedule|NoExecute)|-)",
+    re.ASCII,
+)
+"""Labels and taints are written as for kubectl."""
 
 
 class Event(NamedTuple):
-    """``steps`` are pairs: an act and its node, or ``wait`` and seconds; ``each``: once for each member."""
+    """``steps`` are pairs: an act and its node (with a label or taint), or ``wait`` and seconds;
+    ``each``: once for each member."""
 
     says: str
     each: bool
@@ -50,8 +62,9 @@ def _event(place: str, data: Any) -> Event:
     steps = []
     for one in written:
         act, _, what = str(one).partition(" ")
-        if not what or " " in what or (act not in ACTS and not (act == "wait" and what.isdecimal())):
-            raise BadInput(f"{place}: {one!r} is no step", todo=f"{', '.join(ACTS)} with a node, or wait SECONDS")
+        if not _STEP.fullmatch(str(one)):
+            todo = f"{', '.join(ACTS)} with a node, or wait SECONDS; label NODE KEY=VALUE, taint NODE KEY:NoSchedule"
+            raise BadInput(f"{place}: {one!r} is no step", todo=todo)
         steps.append((act, what))
     return Event(str(data.get("says", "")), data.get("each") == "member", tuple(steps))
 
@@ -64,7 +77,7 @@ def leaves_majority(event: Event, members: int) -> bool:
             away.add(node)
         elif act in ("start", "delete"):
             away.discard(node)
-        most = max(most, len(away))
+        most = max(most, len(away | {node} if act == "reboot" else away))
     return 2 * (members - most) > members
 
 
@@ -112,10 +125,11 @@ class Infrastructure:
                 if act == "wait":
                     yield float(what)
                     continue
+                role, *more = what.split()
                 try:
-                    yield from self._do(act, nodes.get(what, what))
+                    yield from self._do(act, nodes.get(role, role), *more)
                 except OvnswapError as error:  # somebody else was there first
-                    self._note(f"{act} {nodes.get(what, what)}: {error.seen}")
+                    self._note(f"{act} {nodes.get(role, role)}: {error.seen}")
 
     def _rounds(self, event: Event) -> list[dict[str, str]]:
         """For each round of the steps, the machine behind each role. Raises :class:`BadInput` if one is missing."""
@@ -135,28 +149,49 @@ class Infrastructure:
         roles = (("leader", "follower", "another"), [leader, *followers]), (("new", "newer"), others)
         named = {role: name for names, there in roles for role, name in zip(names, there, strict=False)}
         known = {*named, *machines}
-        if unknown := next((what for act, what in event.steps if act != "wait" and what not in known), ""):
+        used = (what.split()[0] for act, what in event.steps if act != "wait")
+        if unknown := next((name for name in used if name not in known), ""):
             raise BadInput(f"there is no {unknown} in this lab", todo=f"one of: {', '.join(sorted(known))}")
         return [named]
 
-    def _do(self, act: str, node: str) -> Iterator[float]:
+    def _do(self, act: str, node: str, more: str = "") -> Iterator[float]:
         lab = self._cluster
-        self._note(f"{act} {node}")
+        self._note(f"{act} {node} {more}".strip())
         match act:
             case "start" | "stop":
                 lab.inject(Fault(FaultKind.NODE_UP if act == "start" else FaultKind.NODE_DOWN, (node,)))
                 if act == "start":
                     yield from self._until(lambda: any(one.name == node and one.ready for one in lab.view().nodes))
+            case "reboot":
+                yield from self._do("stop", node)
+                yield REBOOTS
+                yield from self._do("start", node)
+            case "label" if more:
+                key, given, value = more.partition("=")
+                lab.label_node(node, key if given else key[:-1], value if given else None)
+            case "taint":
+                self._taint(node, more)
             case "label":
                 lab.label_node(node, CONTROL_PLANE, "")
                 lab.label_node(node, *lab.spec.label)
-            case "cordon":
-                self._nodes.cordon(node, True)
+            case "cordon" | "uncordon":
+                self._nodes.cordon(node, act == "cordon")
             case "drain":
                 evicted = self._pods(node)  # others may come in their place: ovn-central's bear a cordon
                 yield from self._until(lambda: not [*map(self._evict, set(evicted) & set(self._pods(node)))], DRAINS)
             case "delete":
                 self._nodes.delete_node(node)
+
+    def _taint(self, node: str, typed: str) -> None:
+        pair, _, effect = typed.partition(":")
+        key, _, value = pair.partition("=") if effect else (pair[:-1], "", "")
+        store = self._cluster.kube.store
+        try:
+            taints = [one for one in store.get("Node", "", node)["spec"].get("taints") or () if one["key"] != key]
+            taints += [{"key": key, "effect": effect, **({"value": value} if value else {})}] if effect else []
+            store.patch("Node", "", node, {"spec": {"taints": taints or None}}, how=patches.MERGE)
+        except Refusal as refusal:
+            raise OvnswapError(refusal.status["message"]) from None
 
     def _pods(self, node: str) -> list[str]:
         """The pods on a node that ``kubectl drain --ignore-daemonsets`` evicts, or waits for."""

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import json
+import re
+import shlex
 import signal
 import sys
 from collections.abc import Callable, Iterable
@@ -60,6 +62,44 @@ spec:
 """
 """As charts print them: in any order."""
 
+CHART = """---
+{apiVersion: v1, kind: Secret, metadata: {name: certs, namespace: ours}, data: {tls.key: a2V5}}
+---
+{apiVersion: v1, kind: ConfigMap, metadata: {name: words, namespace: ours}, data: {word: hello}}
+---
+{apiVersion: cert-manager.io/v1, kind: Certificate, metadata: {name: serving, namespace: ours}}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata: {name: keeper}
+rules: [{apiGroups: [""], resources: [nodes], verbs: [list]}]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata: {name: keeper}
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: keeper}
+subjects: [{kind: ServiceAccount, name: keeper, namespace: ours}]
+---
+apiVersion: apps/v1
+kind: Deployment
+metadata: {name: keeper, namespace: ours}
+spec:
+  selector: {matchLabels: {app: keeper}}
+  template:
+    metadata: {labels: {app: keeper}}
+    spec:
+      serviceAccountName: keeper
+      volumes: [{name: certs, secret: {secretName: certs}}]
+      containers:
+        - name: manager
+          image: keeper
+          volumeMounts: [{name: certs, mountPath: /certs}]
+          env:
+            - {name: OWN, valueFrom: {fieldRef: {fieldPath: metadata.namespace}}}
+            - {name: WORD, valueFrom: {configMapKeyRef: {name: words, key: word}}}
+"""
+"""Without its namespace, as `helm template` prints it."""
+
 Runs = Callable[..., Ran]
 
 
@@ -100,17 +140,21 @@ def test_its_clock_is_the_clusters(runs: Runs) -> None:
     """For those that sleep, for those that wait for each other, and for asyncio."""
     text = """
 import asyncio, datetime, queue
-began, date = time.monotonic(), datetime.datetime.now()
-time.sleep(50)
+import calendar, logging, threading
+began, date, counter = time.monotonic(), datetime.datetime.now(), time.perf_counter()
+threading.Semaphore(0).acquire(timeout=20)
+time.sleep(30)
 try:
     queue.Queue().get(timeout=50)
 except queue.Empty:
     asyncio.run(asyncio.sleep(50))
 print(round(time.monotonic() - began), round((datetime.datetime.now() - date).total_seconds()), flush=True)
+print(round(time.perf_counter() - counter), calendar.timegm(time.gmtime()) - int(time.time()))
+print(logging.Formatter("%(asctime)s").format(logging.makeLogRecord({}))[:19] == time.strftime("%F %T"))
 time.sleep(1e6)
 """
     ran = runs(text)
-    assert ran.output.split() == ["150", "150"]
+    assert ran.output.split() == ["150", "150", "150", "0", "True"]
 
 
 @sampled
@@ -142,23 +186,93 @@ def test_what_changes_nothing_is_no_change(runs: Runs) -> None:
     assert not ran.reasons
 
 
+@pytest.mark.sampled("wrong controllers", 1)
 @in_a_sandbox
-def test_the_cause_is_the_request_after_which_nothing_could_go_well(runs: Runs, tmp_path: Path) -> None:
-    """Two members restart at once; a harmless request comes before, and one behind."""
+@pytest.mark.parametrize(
+    ("mistake", "members", "fault", "end", "request_", "which", "seen"),
+    [
+        ("wrong-one", 3, "none", "unsafe", "/kick OVN_Northbound", 0, "up to date"),
+        ("one-database", 3, "none", "stuck", "/kick OVN_Northbound", 0, "up to date"),
+        ("stale-watch", 5, "stale@7", "unsafe", "DELETE ", 1, "its watches were stale since"),
+        ("no-lock", 5, "second@1", "unsafe", "DELETE ", 1, "up to date"),
+        ("all-at-once", 5, "none", "unsafe", "DELETE ", 1, "3 of "),
+        ("none", 5, "stale@7", "stuck", "", 0, ""),
+    ],
+)
+def test_the_cause_is_the_request_that_was_wrong(
+    mistake: str,
+    members: int,
+    fault: str,
+    end: str,
+    request_: str,
+    which: int,
+    seen: str,
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    """Harmless requests come before it, and behind it."""
+    monkeypatch.setattr(controllers, "RESTS", 400.0)
+    spec, event = ClusterSpec(members=members), SHORT["gone"]
+    controller = Controller(f"{sys.executable} controllers/wrong.py {mistake}", HERE)
+    hits = commands.Trial(spec, None, fault, None, 1, (), HERE).hits(())
+    tried = Tried("gone", event, run(None, event, spec), ran := run(controller, event, spec, *hits))
+    assert next((one.end for one in tried.own(ran)), "") == end, (ran.reasons, ran.output)
+    if request_:  # without a mistake only the lists are not in order
+        cause = commands.with_causes(controller, spec, [tried], 1, Stop())[0].cause
+        assert cause == [one for one in ran.changes if request_ in one.what][which] != ran.changes[-1]
+        assert seen in ran.seen[cause.number]
+
+
+@in_a_sandbox
+@needs_kubectl
+def test_it_has_what_its_manifests_give_its_pod(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(controllers, "RESTS", 10.0)
+    (tmp_path / "all.yaml").write_text(CHART)
     text = """
-pods = "/api/v1/namespaces/kube-system/pods"
-names = [one["metadata"]["name"] for one in ask("GET", pods + "?labelSelector=app=ovn-central")["items"]]
-time.sleep(30)
-note(NODE, annotations={"a": "b"})
-for name in names[:2]:
-    ask("DELETE", f"{pods}/{name}")
-note(NODE, annotations={"a": "c"})
+print(open(account + "namespace").read(), os.environ["OWN"], os.environ["WORD"], open("/certs/tls.key").read())
+print(len(ask("GET", "/api/v1/nodes")["items"]))
+try:
+    ask("GET", "/api/v1/pods")
+except OSError as error:
+    print(error.code)
 time.sleep(1e6)
 """
-    ran = runs(text.replace("NODE", repr(LEAVER)))
-    assert ran.reasons[0].end == "unsafe", ran.reasons
-    controller = Controller(f"{sys.executable} controller.py", tmp_path)
-    assert controllers.cause(controller, SHORT["quiet"], ClusterSpec(), ran) == ran.changes[2]
+    (tmp_path / "controller.py").write_text(API + text)
+    controller = Controller(f"{sys.executable} controller.py", tmp_path, tmp_path / "all.yaml")
+    ran = run(controller, SHORT["quiet"], ClusterSpec())
+    assert ran.output.split() == ["ours", "ours", "hello", "key", "3", "403"]
+    assert ran.left_out == ("Certificate serving",)
+    assert (ran.account, ran.refused) == ("ours/keeper", ('list resource "pods" in API group "" at the cluster scope',))
+
+
+@in_a_sandbox
+def test_a_report_has_the_log_and_the_command_for_just_that_run(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    (tmp_path / "events.toml").write_text(QUIET)
+    text = """
+print("first words", "." * 30_000, flush=True)
+for pod in ask("GET", "/api/v1/namespaces/kube-system/pods?labelSelector=app=ovn-central")["items"][:2]:
+    ask("DELETE", "/api/v1/namespaces/kube-system/pods/" + pod["metadata"]["name"])
+time.sleep(1e6)
+"""
+    (tmp_path / "both.py").write_text(API + text)
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setattr(controllers, "RESTS", 100.0)
+    words = [
+        "gate",
+        "events.toml:quiet",
+        "--controller",
+        f"{sys.executable} both.py",
+        "--ovs",
+        "3.1",
+        "--fault",
+        "none",
+    ]
+    result = ovnswap(*words, "--jobs", "1", "--report", "out")
+    assert result.exit_code == 1, result.output
+    assert f"  log:   out/events.toml_quiet.log\n  again: ovnswap {shlex.join(words)}\n" in result.stdout
+    assert (tmp_path / "out/events.toml_quiet.log").read_text().startswith("first words")
+    assert re.search(r"  \d+:\d\d DELETE .*\n    > \d+:\d\d DELETE ", result.stdout)
 
 
 def test_what_the_event_does_by_itself_is_not_the_controllers_fault() -> None:
@@ -171,6 +285,7 @@ def test_what_the_event_does_by_itself_is_not_the_controllers_fault() -> None:
     other = Reason("unsafe", "sb loses its majority at 5:20, and takes no writes for 20 s", "none", 20.0)
     tried = Tried("roll", EVENTS["roll"], ran(lost), ran(later, much, other))
     assert tried.own(tried.calm) == [much, other]
+    assert tried.own(ran(lost._replace(at=900.0))) == [lost._replace(at=900.0)], "at another time it is another outage"
 
 
 @in_a_sandbox
@@ -291,6 +406,7 @@ def test_the_first_places_have_the_changes_of_ovn_central() -> None:
     [
         (["--controller", "./missing"], "there is no program './missing'"),
         (["--controller", "true", "explode"], "there is no event 'explode'"),
+        (["--controller", "true", "--fault", "stale"], "'stale' is no fault"),
         (["--controller", "true", "--verb", "add"], "--verb has no effect with --controller"),
     ],
 )

@@ -33,6 +33,27 @@ def played(lab: SimulatedExecutor, name: str, text: str = TEXT) -> list[str]:
     return [words for _, words in events.happened]
 
 
+def test_events_of_ones_own_label_taint_and_reboot() -> None:
+    steps = [
+        "cordon N",
+        "label N rack=a",
+        "label N old=",
+        "label N old-",
+        "taint N a=b:NoSchedule",
+        "taint N c:NoExecute",
+    ]
+    steps += ["taint N c-", "reboot N", "uncordon N"]
+    with closing(SimulatedExecutor(ClusterSpec(), Tape())) as lab:
+        name = lab.spec.node_names()[2]
+        happened = played(lab, "x", f"[x]\nsteps = {steps}".replace(" N", f" {name}"))
+        assert happened[-3:] == [f"stop {name}", f"start {name}", f"uncordon {name}"]
+        node = lab.kube.store.get("Node", "", name)
+        assert node["spec"]["taints"] == [{"key": "a", "value": "b", "effect": "NoSchedule"}]
+        assert (node["metadata"]["labels"]["rack"], "old" in node["metadata"]["labels"]) == ("a", False)
+    with pytest.raises(BadInput, match="is no step"):
+        infrastructure.read('[x]\nsteps = ["taint leader a=b"]', "events.toml")
+
+
 def test_a_rolled_control_plane_takes_the_databases_with_it_if_nobody_follows() -> None:
     with closing(SimulatedExecutor(ClusterSpec(spares=3), Tape())) as lab:
         happened = played(lab, "roll")

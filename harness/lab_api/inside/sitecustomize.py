@@ -96,11 +96,26 @@ class Datetime(datetime.datetime, metaclass=Kind):
         return cls.utcfromtimestamp(now())
 
 
+def of_now(function):  # type: ignore[no-untyped-def]
+    """``function`` of the module time, which takes the present if it is given no seconds."""
+    return lambda seconds=None: function(now() if seconds is None else seconds)
+
+
 time.sleep = sleep  # type: ignore[assignment]
 if clock is not None:
     began = now()
     time.time, time.monotonic = now, lambda: now() - began + 1000.0
     time.time_ns, time.monotonic_ns = lambda: int(now() * 1e9), lambda: int(time.monotonic() * 1e9)
+    time.perf_counter, time.perf_counter_ns = time.monotonic, time.monotonic_ns
+    real_gettime, real_strftime, real_asctime = time.clock_gettime, time.strftime, time.asctime
+    CLOCKS = {time.CLOCK_REALTIME: now, time.CLOCK_MONOTONIC: time.monotonic, time.CLOCK_BOOTTIME: time.monotonic}
+    time.clock_gettime = lambda which: CLOCKS[which]() if which in CLOCKS else real_gettime(which)
+    time.clock_gettime_ns = lambda which: int(time.clock_gettime(which) * 1e9)
+    for name in ("gmtime", "localtime", "ctime"):  # static, as logging keeps one of them in a class
+        setattr(time, name, staticmethod(of_now(getattr(time, name))))  # type: ignore[no-untyped-call]
+    time.strftime = lambda form, *when: real_strftime(form, *(when or [time.localtime()]))
+    time.asctime = lambda *when: real_asctime(*(when or [time.localtime()]))
+    threading._time = time.monotonic  # type: ignore[attr-defined]  # it has taken the machine's already
     selectors.DefaultSelector.select = select  # type: ignore[method-assign]
     threading.Condition.wait = wait  # type: ignore[method-assign]
     datetime.datetime = Datetime  # type: ignore[misc]
