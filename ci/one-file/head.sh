@@ -20,5 +20,5 @@ if [ ! -O "$place/ovnswap" ]; then # nobody else's file is run
     [ ! -O "$old/ovnswap" ] || [ -n "$(find "$old" -maxdepth 0 -mtime -7)" ] || rm -rf "$old"
   done
 fi
-touch "$place" 2>/dev/null # when it was last started
+touch -c "$place" 2>/dev/null # when it was last started
 exec "$place/bin/python3.12" -I "$place/ovnswap" "$@"
