@@ -21,7 +21,7 @@ from harness.console.requests import Asked
 from harness.errors import BadInput, ExitCode
 from harness.gate.verdict import LONGEST_STALL
 from harness.lab_api import infrastructure, sandbox
-from harness.lab_api.controllers import FAULTS, Controller, Hit, Ran, Reason, places, run
+from harness.lab_api.controllers import FAULTS, Controller, Hit, Ran, Reason, places, run, suspects
 from harness.lab_api.infrastructure import Event
 from harness.lab_api.verdict import short
 from harness.report.page.svg import clock
@@ -33,6 +33,10 @@ RUNS = len(FAULTS)
 """So many runs with a fault for each event, if nobody says otherwise: each fault comes once."""
 IDLE = 12
 """So many runs for each processor, if the controller has a clock of its own: then they mostly wait."""
+AT_ONCE = 4
+"""Most runs at a time in the search for one cause."""
+LATE = 5.0
+"""Cluster seconds by which a request may be noted later than the harm that it does."""
 BESIDE = 3
 """Requests that are shown before the cause of a bad end, and behind it."""
 SHOWN, LONGEST = 8, 300
@@ -163,36 +167,48 @@ def with_causes(
     controller: Controller, spec: ClusterSpec, found: Sequence[Tried], jobs: int, stop: Stop, until: float = inf
 ) -> list[Tried]:
     """``found``, each with the cause of its first bad run. That run is made again with a controller that ends after a
-    part of its changes, at as many places at once as there are ``jobs``. The cause is the change with which the same
-    harm comes, and before which it does not. Crashes and unrest are no state of the cluster, and have none."""
-    asked = (at for at, one in enumerate(found) if one.bad and one.own(one.bad[0])[0].end not in OF_THE_PROGRAM)
-    bounds = {at: (0, len(found[at].bad[0].changes) + 1) for at in asked}  # so many changes do no harm; so many do
-    last = dict[int, Asked]()
-    while left := {at: (good, bad) for at, (good, bad) in bounds.items() if bad - good > 1}:
-        parts = max(1, jobs // len(left)) + 1
+    part of its changes: the cause is the change with which the same harm comes, and before which it does not. Crashes
+    and unrest are no state of the cluster, and have none."""
+    harms = {at: one.own(one.bad[0])[0] for at, one in enumerate(found) if one.bad}
+    searches = {at: _Search(found[at].bad[0], harm) for at, harm in harms.items() if harm.end not in OF_THE_PROGRAM}
+    while left := {at: search for at, search in searches.items() if search.bad - search.good > 1}:
         cuts = [
-            (at, cut)
-            for at, (good, bad) in left.items()
-            for cut in sorted({good + (bad - good) * part // parts for part in range(1, parts)} - {good})
+            (at, cut) for at, search in left.items() for cut in search.cuts(max(1, min(AT_ONCE, jobs // len(left))))
         ]
         work = [(controller, found[at].event, spec, found[at].bad[0].hit, cut) for at, cut in cuts]
-        again = [ran for _, ran in campaign(_run, work, jobs, stop, until)]
-        for (at, cut), ran in zip_longest(cuts, again):
+        for (at, cut), ran in zip_longest(cuts, [ran for _, ran in campaign(_run, work, jobs, stop, until)]):
             if ran is None or ran.stopped:
-                bounds.pop(at, None)
-            elif at in bounds and cut < bounds[at][1]:
-                harm = found[at].own(found[at].bad[0])[0]
-                is_bad = any(map(harm.is_like, ran.reasons)) and bool(ran.changes)
-                bounds[at] = (bounds[at][0], cut) if is_bad else (cut, bounds[at][1])
-                last |= {at: ran.changes[-1]} if is_bad else {}
-    causes = {at: _the_same(last[at], found[at].bad[0], bad) for at, (_, bad) in bounds.items() if at in last}
-    return [replace(one, cause=causes.get(at)) for at, one in enumerate(found)]
+                searches.pop(at, None)
+            else:
+                left[at].hear(cut, ran)
+    return [replace(one, cause=searches[at].cause if at in searches else None) for at, one in enumerate(found)]
 
 
-def _the_same(change: Asked, ran: Ran, count: int) -> Asked:
-    """The change of ``ran`` that is like ``change`` of another run: a program's threads keep no order."""
-    alike = [one for one in ran.changes if one.what == change.what]
-    return min(alike, key=lambda one: abs(ran.changes.index(one) + 1 - count), default=ran.changes[count - 1])
+class _Search:
+    """For the cause of ``harm`` in ``ran``. The first ``good`` suspects do not bring it, the first ``bad`` ones do."""
+
+    def __init__(self, ran: Ran, harm: Reason) -> None:
+        self._harm = harm
+        self._suspects = [one for one in suspects(ran.changes) if not harm.at or one.at <= ran.began + harm.at + LATE]
+        self.good, self.bad = 0, len(self._suspects) + 1
+        self.cause: Asked | None = None
+
+    def cuts(self, count: int) -> list[int]:
+        """After how many suspects the next runs end the controller: at first the last ones, which are likeliest."""
+        if self.bad > len(self._suspects):
+            return [*range(self.good + 1, self.bad)][-count:]
+        span = self.bad - self.good
+        return sorted({self.good + span * part // (count + 1) for part in range(1, count + 1)} - {self.good})
+
+    def hear(self, cut: int, again: Ran) -> None:
+        """Take in a run. Its last change is looked for by its words, as a program's threads keep no order."""
+        if cut >= self.bad:
+            return
+        if any(map(self._harm.is_like, again.reasons)) and (made := suspects(again.changes)):
+            alike = [at for at, one in enumerate(self._suspects) if one.what == made[-1].what]
+            self.bad, self.cause = cut, self._suspects[min(alike, key=lambda at: abs(at + 1 - cut), default=cut - 1)]
+        else:
+            self.good = cut
 
 
 Work = tuple[Controller | None, Event, ClusterSpec, Hit | None, int | None]

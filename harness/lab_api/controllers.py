@@ -37,6 +37,8 @@ from harness.report.page.svg import clock
 
 CALM = 60.0
 """Cluster seconds that the controller runs before the event."""
+INSTALLS = 600.0
+"""So much longer the event waits for a rollout of ovn-central: an operator may begin by writing its own template."""
 RESTS = 600.0
 """Cluster seconds that it has after the event, before the cluster is judged."""
 LAST = 120.0
@@ -57,6 +59,10 @@ SIGNS = ("/leases", "/events")
 OWN_NOTES = ("/nodes/", "/namespaces/default/")
 """Parts of the URLs of other changes that do nothing to ovn-central: faults come there last."""
 
+_OF_MEMBERS = re.compile(
+    r"^exec |/(pods|nodes|poddisruptionbudgets)\b|/apps/.*/(ovn-central|ovs-ovn|kube-ovn-controller)\b"
+)
+"""Requests that may change a member, its files, its pod or the lists of addresses."""
 SAME_MOMENT = 60.0
 """Cluster seconds within which the same harm in two runs counts as one."""
 KEPT = ("HOME", "KUBECONFIG", "PATH")
@@ -153,7 +159,7 @@ class Hit(NamedTuple):
 
 class Reason(NamedTuple):
     """Why a run ended badly: in one word, in words, and what the controller had asked for last. ``seconds``: how long a
-    database took no writes, from ``at`` on."""
+    database took no writes, from ``at`` on, counted from the event's beginning."""
 
     end: str
     words: str
@@ -186,6 +192,13 @@ class Ran:
     happened: tuple[tuple[float, str], ...] = ()
     left_out: tuple[str, ...] = ()
     """Objects of its manifests that a lab does not have."""
+    began: float = 0.0
+    """When the event began."""
+
+
+def suspects(changes: Sequence[Asked]) -> list[Asked]:
+    """The changes that can be the cause of a bad end."""
+    return [one for one in changes if _OF_MEMBERS.search(one.what)]
 
 
 def places(changes: Sequence[Asked]) -> list[Hit]:
@@ -278,7 +291,7 @@ def run(
     until: int | None = None,
 ) -> Ran:
     """Play ``event`` on a fresh lab, in which ``controller`` runs; None: nobody does anything about it. After its first
-    ``until`` changes it is ended for good. Raises :class:`BadInput` where there is no sandbox: nothing is run then."""
+    ``until`` :func:`suspects` it is ended for good. Raises :class:`BadInput` where there is no sandbox."""
     began = time.monotonic()
     if controller is not None:
         sandbox.require()
@@ -288,7 +301,8 @@ def run(
             lab.times.show(lab.folder / "clock")
         running = _Instances(lab, controller, stack) if controller is not None else None
         follower = _Follower(lab, running, hit, until)
-        ends = _begin(lab, event)
+        begun = list[float]()
+        ends = _begin(lab, event, begun)
         if running is not None:
             for _ in range(2 if hit is not None and hit.fault == "second" else 1):
                 running.start()
@@ -306,7 +320,8 @@ def run(
         changes = tuple(follower.changes)
         died = running.ends[hit is not None :] if running is not None else []
         calm = (hit is None or hit.fault not in OF_SERVERS) and leaves_majority(event, spec.members)
-        reasons = tuple(_reasons(lab, changes, died, calm=calm, over=over or bool(died) or stopped()))
+        found, start = _reasons(lab, changes, died, calm=calm, over=over or bool(died) or stopped()), sum(begun)
+        reasons = tuple(one._replace(at=one.at - start) if one.at else one for one in found)
         text = repr([[(one.at, one.what, one.by) for one in changes], reasons, lab.books.infrastructure.happened])
         digest = hashlib.sha256(text.encode()).hexdigest()[:12]
         with (lab.folder / "output").open("rb") as file:
@@ -316,6 +331,7 @@ def run(
             *(hit, reasons, changes, output, digest, time.monotonic() - began, stopped(), follower.seen),
             account=f"{running.pod.namespace}/{running.pod.account}" if running and running.pod.account else "",
             refused=tuple(str(act) for _, act in lab.server.access.refused),
+            began=start,
             left_out=tuple(running.left_out) if running else (),
             happened=tuple(lab.books.infrastructure.happened),
         )
@@ -346,13 +362,19 @@ def _reasons(lab: Stage, changes: Sequence[Asked], died: Sequence[int], *, calm:
         yield Reason("restless", f"{late} changes in the last {LAST:.0f} s, though nothing happens", last)
 
 
-def _begin(lab: Stage, event: Event) -> Callable[[], bool]:
-    """Let the event come, and say when its time is over."""
-    machines, kube, begun, ends = lab.books.infrastructure, lab.cluster.kube, list[Event](), list[float]()
+def _begin(lab: Stage, event: Event, begun: list[float]) -> Callable[[], bool]:
+    """Let the event come, note in ``begun`` when, and say when its time is over."""
+    machines, kube, ends = lab.books.infrastructure, lab.cluster.kube, list[float]()
+    latest = kube.now() + CALM + INSTALLS
 
     def come() -> None:
+        pods = lab.cluster.view().pods_of(CENTRAL)
+        rolls = len({pod.template for pod in pods}) > 1 or not all(pod.ready for pod in pods)
+        if rolls and not lab.cluster.spec.begin and kube.now() < latest:
+            kube.clock.call_later(10.0, come)
+            return
         machines.play(event)
-        begun.append(event)
+        begun.append(lab.cluster.now())
 
     def look() -> None:
         if begun and machines.over and not ends:
@@ -403,7 +425,7 @@ def _is_note(asked: Asked) -> bool:
 class _Follower:
     """Numbers the controller's requests, lets the fault come at its number, and collects the requests that changed
     something: an object's version, or what a command in a pod can reach. To apply the same object again is how
-    controllers work, and changes nothing. After ``until`` changes the controller is ended."""
+    controllers work, and changes nothing. After ``until`` :func:`suspects` the controller is ended."""
 
     def __init__(self, lab: Stage, running: _Instances | None, hit: Hit | None, until: int | None) -> None:
         self.changes: list[Asked] = []
@@ -441,7 +463,7 @@ class _Follower:
             written &= {*change.what.split("/")}  # others may have written meanwhile
         if written or change.what.startswith("exec "):
             self.changes.append(change)
-        self._running.is_over = len(self.changes) == self._until
+        self._running.is_over = len(suspects(self.changes)) == self._until
         if self._running.is_over or self._fault(change.number) == "killed":
             for box in self._lab.boxes:
                 box.process.kill()

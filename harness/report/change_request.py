@@ -40,8 +40,8 @@ def change_request(plan: Plan, rows: tuple[StepForecast, ...], view: ClusterView
         ],
         "Evidence": [
             f"Before: `ovnswap rehearse {typed}` tries it with everything that may go wrong.",
-            "After: `ovnswap history RUN --report run.html` has each step with its time, and the user that made it; "
-            "what every server said of itself before and after; and the checksums of the copies.",
+            "After: `ovnswap history RUN --report run.html` has each step with its time, and the user that made it.",
+            "That page also has what every server said of itself before and after, and the checksums of the copies.",
         ],
     }
 
