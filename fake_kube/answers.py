@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from dataclasses import replace
 from typing import Any
 
 from fake_kube.objects import KubeError
@@ -26,28 +27,29 @@ class Refusal(KubeError):
     def __init__(self, code: int, reason: str, message: str, **details: Any) -> None:
         super().__init__(_printed(reason, message, details))
         self.code = code
-        told = {"status": "Failure", "message": message, "reason": reason, "code": code}
-        told |= {"details": details} if details else {}
+        told = {"status": "Failure", "message": message, "reason": reason, "details": details, "code": code}
+        told = {key: part for key, part in told.items() if part or (key == "details" and code in (404, 405, 406, 415))}
         self.status: Object = {"kind": "Status", "apiVersion": "v1", "metadata": {}, **told}
 
 
-def _about(resource: Resource, name: str) -> Object:
+def about(resource: Resource, name: str) -> Object:
+    """How the details of a Status name an object."""
     return {key: word for key, word in (("name", name), ("group", resource.group), ("kind", resource.name)) if word}
 
 
 def not_found(resource: Resource, name: str) -> Refusal:
     said = f'{resource.full_name} "{name}" not found'
-    return Refusal(404, "NotFound", said, **_about(resource, name))
+    return Refusal(404, "NotFound", said, **about(resource, name))
 
 
 def exists(resource: Resource, name: str) -> Refusal:
-    return Refusal(409, "AlreadyExists", f'{resource.full_name} "{name}" already exists', **_about(resource, name))
+    return Refusal(409, "AlreadyExists", f'{resource.full_name} "{name}" already exists', **about(resource, name))
 
 
 def conflict(resource: Resource, name: str, why: str = "") -> Refusal:
     why = why or "the object has been modified; please apply your changes to the latest version and try again"
     said = f'Operation cannot be fulfilled on {resource.full_name} "{name}": {why}'
-    return Refusal(409, "Conflict", said, **_about(resource, name))
+    return Refusal(409, "Conflict", said, **about(resource, name))
 
 
 def invalid(resource: Resource, name: str, *whys: str) -> Refusal:
@@ -57,7 +59,7 @@ def invalid(resource: Resource, name: str, *whys: str) -> Refusal:
         for field, _, rest in (why.partition(": ") for why in whys)
     ]
     kind, why = f"{resource.kind}.{resource.group}".rstrip("."), whys[0] if len(whys) == 1 else f"[{', '.join(whys)}]"
-    details = _about(resource, name) | {"kind": resource.kind, "causes": causes}
+    details = about(replace(resource, name=resource.kind), name) | {"causes": causes}
     return Refusal(422, "Invalid", f'{kind} "{name}" is invalid: {why}', **details)
 
 
@@ -68,7 +70,7 @@ def misfit(resource: Resource, name: str, why: object) -> Refusal:
 
 def forbidden(resource: Resource, name: str, why: str, **details: Any) -> Refusal:
     what = f'{resource.full_name} "{name}"' if name else resource.full_name
-    return Refusal(403, "Forbidden", f"{what} is forbidden: {why}", **_about(resource, name), **details)
+    return Refusal(403, "Forbidden", f"{what} is forbidden: {why}", **about(resource, name), **details)
 
 
 def bad(why: str) -> Refusal:
@@ -87,4 +89,5 @@ def _printed(reason: str, message: str, details: Mapping[str, Any]) -> str:
     if not details.get("causes"):
         return f"The request is invalid: {message}"
     causes = [f"{one['field']}: {one['message']}" for one in details["causes"]]
-    return f'The {details["kind"]} "{details.get("name", "")}" is invalid: {", ".join(causes)}'
+    listed = causes[0] if len(causes) == 1 else "".join(f"\n* {one}" for one in causes)
+    return f'The {details.get("kind", "request")} "{details.get("name", "")}" is invalid: {listed}'

@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from enum import Enum
 from typing import TypeVar
 
-from fake_kube import answers, resources, templates
+from fake_kube import answers, resources, selectors, templates
 from fake_kube.objects import (
     HASH_LABEL,
     NEW_POD,
@@ -53,6 +53,7 @@ class Change(Enum):
     ADDED = "added"
     BOUND = "bound"
     UPDATED = "updated"
+    RELEASED = "released by its owner"
     DELETING = "deleting"
     REMOVED = "removed"
 
@@ -118,6 +119,16 @@ class Api:
 
     # -- reading ------------------------------------------------------------------------------------------------
 
+    def name_of(self, item: Object) -> str:
+        """Under which a pod, workload or ReplicaSet is known here."""
+        meta = item["metadata"]
+        return str(meta["name"]) if meta["namespace"] == self.namespace else f"{meta['namespace']}/{meta['name']}"
+
+    def place(self, name: str) -> tuple[str, str]:
+        """The reverse: the namespace, and the name there."""
+        namespace, _, name = name.rpartition("/")
+        return namespace or self.namespace, name
+
     def pods_on(self, node: str) -> list[Pod]:
         return [pod for pod in self.pods.values() if pod.node == node]
 
@@ -135,18 +146,15 @@ class Api:
 
     def create_pod(self, owner: ReplicaSet | DaemonSet, target: str | None = None) -> None:
         """``target``: the node, for a DaemonSet."""
-        name, now, template = (
-            f"{owner.name}-{stable_name(f'{owner.name}/{self.serial()}', 5)}",
-            self.now(),
-            owner.template,
-        )
+        (namespace, prefix), now, template = self.place(owner.name), self.now(), owner.template
+        name = f"{prefix}-{stable_name(f'{owner.name}/{self.serial()}', 5)}"
         label = HASH_LABEL if target is None else REVISION_LABEL
         written, spec = template.item["metadata"], template.item["spec"]
         meta = {
             **written,
             "name": name,
-            "generateName": f"{owner.name}-",
-            "namespace": self.namespace,
+            "generateName": f"{prefix}-",
+            "namespace": namespace,
             "uid": uid("Pod", name, now),
             "creationTimestamp": stamp(now),
             "labels": {**(written.get("labels") or {}), label: template.digest},
@@ -158,17 +166,21 @@ class Api:
     def checked_pod(self, old: Object | None, new: Object) -> Object:
         """A Pod as a client has written it."""
         if old is None:
-            if not all(container["name"] for container in new["spec"]["containers"]):
-                raise KeyError("name")
             return {**new, "status": NEW_POD}
-        if new["spec"] != old["spec"]:
+        if _fixed(new["spec"]) != _fixed(old["spec"]):
             why = "spec: Forbidden: pod updates may not change fields other than `spec.containers[*].image`"
             raise answers.invalid(resources.PODS, new["metadata"]["name"], why)
+        if self._is_disowned(self.pods[self.name_of(old)], new):
+            return {**new, "metadata": {key: part for key, part in new["metadata"].items() if key != "ownerReferences"}}
         return new
 
+    def _is_disowned(self, pod: Pod, item: Object) -> bool:
+        """Whether the workload of the pod does not choose its labels any more."""
+        workload = self.deployments.get(pod.controller) or self.daemonsets.get(pod.controller)
+        return workload is not None and not selectors.chooses(workload.item["spec"]["selector"], item)
+
     def _pod_stored(self, stored: Stored) -> None:
-        item, before, meta = stored.item, stored.before, stored.item["metadata"]
-        name = meta["name"] if meta["namespace"] == self.namespace else f"{meta['namespace']}/{meta['name']}"
+        item, before, name = stored.item, stored.before, self.name_of(stored.item)
         if before is None:
             pod = self.pods[name] = self._read_pod(item, name)
             self._owned.setdefault(pod.owner, {})[name] = pod
@@ -184,6 +196,10 @@ class Api:
             self.tell(pod, Change.REMOVED)
             return
         pod.read(item)
+        if "ownerReferences" not in item["metadata"] and self._is_disowned(pod, item):
+            self.tell(pod, Change.RELEASED)
+            self._owned.setdefault("", {})[name] = self._owned[pod.owner].pop(name)
+            pod.owner = pod.controller = ""
         if "nodeName" in item["spec"] and "nodeName" not in before["spec"]:
             self.event("Scheduled", f"{name} on {pod.node}")
             self.tell(pod, Change.BOUND)
@@ -195,11 +211,11 @@ class Api:
 
     def _read_pod(self, item: Object, name: str) -> Pod:
         owner = (item["metadata"].get("ownerReferences") or ({"kind": "", "name": ""},))[0]
-        if owner["kind"] == "ReplicaSet" and owner["name"] in self.replicasets:
-            replicaset = self.replicasets[owner["name"]]
-            return Pod(item, name, replicaset.template, replicaset.deployment)
-        if owner["kind"] == "DaemonSet" and owner["name"] in self.daemonsets:
-            return Pod(item, name, self.daemonsets[owner["name"]].template, owner["name"])
+        known = name[: name.find("/") + 1] + owner["name"]
+        if owner["kind"] == "ReplicaSet" and known in self.replicasets:
+            return Pod(item, name, self.replicasets[known].template, self.replicasets[known].deployment)
+        if owner["kind"] == "DaemonSet" and known in self.daemonsets:
+            return Pod(item, name, self.daemonsets[known].template, known)
         return Pod(item, name, templates.read(item), "")
 
     def report(self, pod: Pod) -> None:
@@ -254,10 +270,17 @@ class Api:
             self._workload_stored(stored, self.deployments, Deployment)
         elif kind == "DaemonSet":
             self._workload_stored(stored, self.daemonsets, DaemonSet)
+        elif kind == "ReplicaSet" and stored.kind == "DELETED":
+            gone = self.replicasets.pop(self.name_of(stored.item), None)
+            if gone is not None and gone.deployment in self.deployments:
+                for watcher in self.watchers:
+                    watcher.workload_changed(self.deployments[gone.deployment], Change.UPDATED)
 
     def _node_stored(self, stored: Stored) -> None:
         item, before = stored.item, stored.before
         name: str = item["metadata"]["name"]
+        if name not in self.nodes and not item["status"].get("addresses"):  # a client's: no machine is behind it
+            return
         if before is None:
             node = self.nodes[name] = Node(item)
             self.tell_node(node, Change.ADDED)
@@ -290,21 +313,17 @@ class Api:
     def checked(self, new: Object, others: Iterable[str]) -> Object:
         """The metadata of a workload. A new one has no name of ``others``: a pod's controller is a name alone."""
         meta: Object = new["metadata"]
-        kind = new["kind"]
         if "generation" in meta:
             return meta
-        if meta["namespace"] != self.namespace:
-            raise answers.not_allowed(f"a {kind} in namespace {meta['namespace']} (only in {self.namespace})")
-        if meta["name"] in others:
-            raise answers.exists(self.store.resources[kind], meta["name"])
+        if self.name_of(new) in others:
+            raise answers.not_allowed(f"a Deployment and a DaemonSet that are both called {meta['name']}")
         return {**meta, "generation": 1}
 
     def _workload_stored(self, stored: Stored, known: dict[str, W], reader: type[W]) -> None:
-        item, before = stored.item, stored.before
-        name: str = item["metadata"]["name"]
+        item, before, name = stored.item, stored.before, self.name_of(stored.item)
         change = Change.UPDATED
         if before is None:
-            workload = known[name] = reader(item, templates.read(item["spec"]["template"]))
+            workload = known[name] = reader(item, name, templates.read(item["spec"]["template"]))
             change = Change.ADDED
         elif stored.kind == "DELETED":
             workload = known.pop(name)
@@ -319,3 +338,10 @@ class Api:
             self.event("Updated", f"{name} to generation {workload.generation}")
         for watcher in self.watchers:
             watcher.workload_changed(workload, change)
+
+
+def _fixed(spec: Object) -> Object:
+    """What can't be changed in the spec of a pod."""
+    free = ("activeDeadlineSeconds", "terminationGracePeriodSeconds", "tolerations")
+    kept = {key: part for key, part in spec.items() if key not in free}
+    return kept | {key: [{**one, "image": ""} for one in spec.get(key, ())] for key in ("containers", "initContainers")}

@@ -7,24 +7,18 @@ code runs in virtual and in real time. A refused request raises :class:`KubeErro
 from __future__ import annotations
 
 from collections.abc import Mapping
+from typing import Any
 
-from fake_kube import answers, resources
+from fake_kube import answers, budgets, resources
 from fake_kube.api import Api
 from fake_kube.daemonset import DaemonSetController
 from fake_kube.deployment import DeploymentController, ReplicaSetController
 from fake_kube.jobs import Jobs
 from fake_kube.nodes import NodeController, checked
-from fake_kube.objects import APP_LABEL, Node, Object, Pod, Workload, resolve, stamp, uid
+from fake_kube.objects import APP_LABEL, Node, Object, Pod, Workload, stamp, uid
 from fake_kube.profile import KubernetesProfile
 from fake_kube.runtime import Choices, Clock, Runtime
 from fake_kube.scheduler import Scheduler
-
-
-def is_ready(pod: Object) -> bool:
-    """Counts as healthy: it is Ready, and not being deleted."""
-    conditions = pod["status"].get("conditions", ())
-    ready = any(one["type"] == "Ready" and one["status"] == "True" for one in conditions)
-    return ready and "deletionTimestamp" not in pod["metadata"]
 
 
 class Cluster(Api):
@@ -57,8 +51,8 @@ class Cluster(Api):
             self.store.put({"apiVersion": "v1", "kind": "Namespace", "metadata": meta, **rest})
 
     def pods_of(self, app: str) -> list[Pod]:
-        """Pods labelled ``app=<app>``, terminating and Failed ones too."""
-        return [pod for pod in self.pods.values() if pod.labels.get(APP_LABEL) == app]
+        """Pods of Kube-OVN's namespace labelled ``app=<app>``, terminating and Failed ones too."""
+        return [pod for pod in self.pods.values() if pod.labels.get(APP_LABEL) == app and "/" not in pod.name]
 
     def workload(self, kind: str, name: str) -> Workload:
         """``kind`` is ``Deployment`` or ``DaemonSet``."""
@@ -114,21 +108,10 @@ class Cluster(Api):
             raise answers.not_found(resources.NODES, name)
         return machine
 
-    def evict(self, namespace: str, name: str, *, dry: bool = False) -> Object:
-        """Delete a pod, unless a PodDisruptionBudget wants it to stay."""
-        item = self.store.get("Pod", namespace, name)
-        for budget in self.store.list("PodDisruptionBudget", namespace):
-            wanted_labels = (budget["spec"].get("selector") or {}).get("matchLabels") or {}
-            labels = ",".join(f"{key}={value}" for key, value in wanted_labels.items())
-            chosen = self.store.list("Pod", namespace, labels)
-            ready = sum(is_ready(one) for one in chosen) - is_ready(item)
-            wanted = budget["spec"].get("minAvailable")
-            if wanted is None:
-                wanted = len(chosen) - resolve(budget["spec"].get("maxUnavailable", 1), len(chosen), up=True)
-            if item in chosen and ready < resolve(wanted, len(chosen), up=True):
-                why = "Cannot evict pod as it would violate the pod's disruption budget."
-                raise answers.Refusal(429, "TooManyRequests", why)
-        return self.store.delete("Pod", namespace, name, dry=dry)
+    def evict(self, namespace: str, name: str, **how: Any) -> Object:
+        """Delete a pod, unless a PodDisruptionBudget wants it to stay. ``how`` is as for the store."""
+        budgets.check_eviction(self, self.pods[self.name_of(self.store.get("Pod", namespace, name))])
+        return self.store.delete("Pod", namespace, name, **how)
 
     # -- end ----------------------------------------------------------------------------------------------------
 

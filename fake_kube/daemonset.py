@@ -24,8 +24,6 @@ class DaemonSetController(Watcher):
     def checked(self, old: Object | None, new: Object) -> Object:
         """A DaemonSet as a client has written it, with what the API server fills in. It can't surge before 1.22."""
         spec, strategy = new["spec"], new["spec"].get("updateStrategy") or {}
-        if strategy.get("type", "RollingUpdate") not in ("RollingUpdate", "OnDelete"):
-            raise ValueError(f'spec.updateStrategy.type: Invalid value: "{strategy["type"]}"')
         rolling = strategy.get("rollingUpdate") or {}
         if not self._api.kubernetes.daemonset_surge and rolling.get("maxSurge"):
             unavailable = rolling.get("maxUnavailable", 1)
@@ -52,7 +50,7 @@ class DaemonSetController(Watcher):
 
     def _sync(self, name: str) -> None:
         daemonset = self._api.daemonsets.get(name)
-        if daemonset is None:
+        if daemonset is None or "deletionTimestamp" in daemonset.item["metadata"]:
             return
         nodes = [node for node in self._api.nodes.values() if daemonset.template.selector.matches(node.labels)]
         daemonset.status = self._status(daemonset, nodes)

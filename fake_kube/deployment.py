@@ -6,7 +6,7 @@ from __future__ import annotations
 import math
 from functools import partial
 
-from fake_kube import answers, templates
+from fake_kube import templates
 from fake_kube.api import Api, Change, Watcher
 from fake_kube.objects import DELETION_COST, Deployment, Object, Phase, Pod, ReplicaSet, Status, Workload, stamp
 from fake_kube.runtime import Timer
@@ -25,7 +25,7 @@ class ReplicaSetController(Watcher):
         self._queue.add(name, self._api.draw("replicaset sees change"))
 
     def pod_changed(self, pod: Pod, change: Change) -> None:
-        gone = change in (Change.DELETING, Change.REMOVED) or pod.phase is Phase.FAILED
+        gone = change in (Change.RELEASED, Change.DELETING, Change.REMOVED) or pod.phase is Phase.FAILED
         if gone and pod.owner in self._api.replicasets:
             self.changed(pod.owner)
 
@@ -100,15 +100,14 @@ class DeploymentController(Watcher):
 
     def checked(self, old: Object | None, new: Object) -> Object:
         """A Deployment as a client has written it, with what the API server fills in."""
-        if (new["spec"].get("strategy") or {}).get("type") == "Recreate":
-            raise answers.not_allowed("strategy Recreate of a Deployment")
         usual = {"replicas": 1, "progressDeadlineSeconds": 600, "revisionHistoryLimit": 10}
         spec = templates.checked(old, usual | new["spec"], "strategy", {"maxSurge": "25%", "maxUnavailable": "25%"})
         return {"status": {}, **new, "metadata": self._api.checked(new, self._api.daemonsets), "spec": spec}
 
     def workload_changed(self, workload: Workload, change: Change) -> None:
         if isinstance(workload, Deployment) and change is Change.REMOVED:
-            for replicaset in self._owned(workload):
+            is_orphaning = "orphan" in workload.item["metadata"].get("finalizers", ())
+            for replicaset in () if is_orphaning else self._owned(workload):
                 del self._api.replicasets[replicaset.name]
                 for pod in [*self._api.owned(replicaset.name)]:
                     self._api.delete_pod(pod)
@@ -128,13 +127,15 @@ class DeploymentController(Watcher):
 
     def _sync(self, name: str) -> None:
         deployment = self._api.deployments.get(name)
-        if deployment is None:
+        if deployment is None or "deletionTimestamp" in deployment.item["metadata"]:
             return
         if deployment.held and not deployment.paused:
             deployment.progressed = self._api.now()
         deployment.held = deployment.paused
         if deployment.paused or self._is_scaling(deployment):
             self._scale(deployment)
+        elif deployment.strategy == "Recreate":
+            self._recreate(deployment)
         else:
             self._roll(deployment)
         deployment.observed = deployment.generation
@@ -149,6 +150,15 @@ class DeploymentController(Watcher):
         self._revise(deployment, new)
         if not self._grow_new(deployment, new):
             self._shrink_old(deployment, new)
+
+    def _recreate(self, deployment: Deployment) -> None:
+        """New pods are made when the last old one is gone."""
+        new = self.new_replicaset(deployment)
+        old = [rs for rs in self._owned(deployment) if rs is not new]
+        for rs in old:
+            deployment.complete &= not self._resize(deployment, rs, 0)
+        if all(pod.phase is Phase.FAILED for rs in old for pod in self._api.owned(rs.name)):
+            self._roll(deployment)
 
     def _grow_new(self, deployment: Deployment, new: ReplicaSet) -> bool:
         if new.replicas == deployment.replicas:
@@ -320,7 +330,7 @@ class DeploymentController(Watcher):
         why = "MinimumReplicasAvailable" if enough else "MinimumReplicasUnavailable"
         text = f"Deployment {'has' if enough else 'does not have'} minimum availability."
         available = templates.condition(before, "Available", str(enough), now, why, text)
-        named = f'ReplicaSet "{new.name}"' if new is not None else f'Deployment "{deployment.name}"'
+        named = f'{type(new or deployment).__name__} "{self._api.place((new or deployment).name)[1]}"'
         if deployment.paused:
             told = "Unknown", "DeploymentPaused", "Deployment is paused"
         elif deployment.complete:
@@ -330,6 +340,7 @@ class DeploymentController(Watcher):
         else:
             told = "True", "ReplicaSetUpdated", f"{named} is progressing."
         progressing = templates.condition(before, "Progressing", told[0], now, *told[1:])
+        available["lastUpdateTime"] = available["lastTransitionTime"]
         return [available, progressing | {"lastUpdateTime": stamp(deployment.progressed)}]
 
     def _left(self, deployment: Deployment) -> float:

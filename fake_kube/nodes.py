@@ -10,6 +10,7 @@ from fake_kube.api import Api, Change, Watcher
 from fake_kube.kubelet import Kubelet
 from fake_kube.objects import CONTROL_PLANE_LABEL, Node, Object, Phase, Pod, Tolerance, stamp, uid
 from fake_kube.runtime import Runtime, Timer
+from fake_kube.store import CONDITIONS
 
 OS_LABEL = "kubernetes.io/os"
 HOST_LABEL = "kubernetes.io/hostname"
@@ -27,8 +28,8 @@ SILENT = "Unknown", "NodeStatusUnknown", "Kubelet stopped posting node status."
 
 def checked(old: Object | None, new: Object) -> Object:
     """A Node as a client has written it. A cordon is a taint, too."""
-    if old is None:
-        raise answers.not_allowed("creating nodes")
+    if old is None and new["status"].get("addresses"):
+        raise answers.not_allowed("creating a node with addresses")
     effects = ("NoSchedule",) if new["spec"].get("unschedulable") else ()
     labels = {"labels": new["metadata"].get("labels") or {}}
     return {**new, "metadata": {**new["metadata"], **labels}, "spec": _tainted(new["spec"], UNSCHEDULABLE, effects)}
@@ -175,7 +176,8 @@ class NodeController(Watcher):
             self.add(node.name, node.address, {})
 
     def _report(self, node: Node, ready: bool, effects: tuple[str, ...]) -> None:
-        status = {**node.item["status"], "conditions": _conditions(ready, self._api.now())}
+        others = [one for one in node.item["status"]["conditions"] if one["type"] not in CONDITIONS]
+        status = {**node.item["status"], "conditions": [*others, *_conditions(ready, self._api.now())]}
         self._write(node, {**node.item, "spec": _tainted(node.item["spec"], UNREACHABLE, effects), "status": status})
 
     def _write(self, node: Node, item: Object) -> None:

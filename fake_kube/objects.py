@@ -176,7 +176,8 @@ class Pod:
     """What controllers read of a Pod, which has one container. ``item`` is the object as it is now.
 
     ``owner`` is its ReplicaSet or DaemonSet, ``controller`` its Deployment or DaemonSet, ``target`` the node for which
-    a DaemonSet has made it. A pod that somebody has made by hand has none of them, and no ``app``.
+    a DaemonSet has made it. A pod that somebody has made by hand has none of them, and no ``app``. Outside Kube-OVN's
+    namespace all these names begin with ``NAMESPACE/``.
 
     The status is its kubelet's, from ``address`` on. ``reason`` is the container's: ``ContainerCreating``,
     ``CrashLoopBackOff``, ``Completed`` or ``Error``; ``pod_reason`` the pod's (``NodeAffinity`` when a kubelet refused
@@ -190,8 +191,9 @@ class Pod:
         self.template = template
         self.controller = controller
         self.owner_kind: str = owner["kind"]
-        self.owner: str = owner["name"]
-        self.app = template.app if controller else ""
+        space = name[: name.find("/") + 1]
+        self.owner: str = space + owner["name"] if controller else ""
+        self.app = space + template.app if controller else ""
         self.env = dict(template.env)
         self.created = moment(item["metadata"]["creationTimestamp"])
         self.serial = int(item["metadata"]["resourceVersion"])
@@ -271,8 +273,8 @@ class Workload:
     replicas = 0
     """As many pods should run."""
 
-    def __init__(self, item: Object, template: Template) -> None:
-        self.name: str = item["metadata"]["name"]
+    def __init__(self, item: Object, name: str, template: Template) -> None:
+        self.name = name
         self.uid: str = item["metadata"]["uid"]
         self.created = moment(item["metadata"]["creationTimestamp"])
         self.first = template
@@ -318,10 +320,10 @@ class Deployment(Workload):
     """``progressed`` is when the rollout last got on, ``complete`` whether it has ended, ``held`` whether it was paused
     when its controller looked last."""
 
-    def __init__(self, item: Object, template: Template) -> None:
+    def __init__(self, item: Object, name: str, template: Template) -> None:
         self.progressed = 0.0
         self.complete = self.held = False
-        super().__init__(item, template)
+        super().__init__(item, name, template)
 
     def read(self, item: Object, template: Template) -> None:
         super().read(item, template)
@@ -332,6 +334,8 @@ class Deployment(Workload):
     @property
     def max_unavailable(self) -> int:
         """Whole pods: percents are rounded down; 1 when both would be 0, never more than the replicas."""
+        if self.strategy == "Recreate":
+            return 0
         unavailable = resolve(self.unavailable, self.replicas, up=False)
         if unavailable == 0 and self.max_surge == 0:
             unavailable = 1
@@ -344,7 +348,12 @@ class DaemonSet(Workload):
 
 def reference(owner: Workload | ReplicaSet) -> Object:
     """An entry of ``ownerReferences``."""
-    named = {"apiVersion": "apps/v1", "kind": type(owner).__name__, "name": owner.name, "uid": owner.uid}
+    named = {
+        "apiVersion": "apps/v1",
+        "kind": type(owner).__name__,
+        "name": owner.name.rpartition("/")[2],
+        "uid": owner.uid,
+    }
     return {**named, "blockOwnerDeletion": True, "controller": True}
 
 

@@ -80,20 +80,29 @@ def applied(old: Object, config: Object, manager: str, *, force: bool) -> Object
 
     Raises :class:`Refusal` if others own a field that would change, unless ``force``."""
     mine, now, others, before = fields(config), fields(old), set[Path](), frozenset[Path]()
-    conflicts = []
+    conflicts: dict[str, list[str]] = {}
     for entry in old["metadata"].get("managedFields", ()):
         theirs = read(entry)
         if (entry["manager"], entry["operation"]) == (manager, "Apply"):
             before = theirs
             continue
         others |= theirs
+        who = f'"{entry["manager"]}"' + f" using {entry['apiVersion']}" * (entry["operation"] == "Update")
         for path in sorted(theirs & mine.keys()):
             if path in now and now[path] != mine[path]:
-                where = "".join(f".{word[2:]}" if word[0] == "f" else f"[{word[3:-1]}]" for word in path)
-                conflicts.append(f'conflict with "{entry["manager"]}" using {entry["apiVersion"]}: {where}')
+                words = (f".{word[2:]}" if word[0] == "f" else f"[{word[4:-1]}]".replace('":', "=", 1) for word in path)
+                conflicts.setdefault(who, []).append("".join(words))
     if conflicts and not force:
-        many = f"{len(conflicts)} conflict{'s' * (len(conflicts) > 1)}"
-        raise Refusal(409, "Conflict", f"Apply failed with {many}: {', '.join(conflicts)}")
+        causes = [
+            {"reason": "FieldManagerConflict", "message": f"conflict with {who}", "field": where}
+            for who, places in conflicts.items()
+            for where in places
+        ]
+        lists = "\n".join("\n- ".join([f"conflicts with {who}:", *places]) for who, places in conflicts.items())
+        said = (
+            f"{len(causes)} conflicts: {lists}" if causes[1:] else "1 conflict: {message}: {field}".format(**causes[0])
+        )
+        raise Refusal(409, "Conflict", f"Apply failed with {said}", causes=causes)
     found: Object = strategic(old, config)
     for path in sorted(before - mine.keys() - others):
         found = _without(found, path, "")

@@ -41,7 +41,7 @@ class Resource:
 
     def shown(self, item: dict[str, Any]) -> dict[str, Any]:
         """A stored object in this version."""
-        if not self.renamed:
+        if item.get("apiVersion") == self.api:
             return item
         return {self.renamed.get(key, key): part for key, part in item.items()} | {"apiVersion": self.api}
 
@@ -76,7 +76,7 @@ DEPLOYMENTS = Resource(
     "deployments", "Deployment", "apps", short=("deploy",), everywhere=True, parts={"scale": SCALE, "status": STATUS}
 )
 DAEMONSETS = Resource("daemonsets", "DaemonSet", "apps", short=("ds",), everywhere=True, parts={"status": STATUS})
-REPLICASETS = Resource("replicasets", "ReplicaSet", "apps", short=("rs",), everywhere=True, verbs=READ)
+REPLICASETS = Resource("replicasets", "ReplicaSet", "apps", short=("rs",), everywhere=True, verbs=("delete", *READ))
 REVISIONS = Resource("controllerrevisions", "ControllerRevision", "apps", verbs=READ)
 EVENTS = Resource("events", "Event", short=("ev",))
 NEWER_EVENTS = Resource(
@@ -95,19 +95,20 @@ NEWER_EVENTS = Resource(
     },
 )
 """The same objects (k8s.io/kubernetes, pkg/apis/events/v1/conversion.go)."""
-SLICES = Resource("endpointslices", "EndpointSlice", "discovery.k8s.io", verbs=READ)
-ENDPOINTS = Resource("endpoints", "Endpoints", short=("ep",), verbs=READ)
+SLICES = Resource("endpointslices", "EndpointSlice", "discovery.k8s.io")
+ENDPOINTS = Resource("endpoints", "Endpoints", short=("ep",))
 LEASES = Resource("leases", "Lease", "coordination.k8s.io")
-SERVICES = Resource("services", "Service", short=("svc",), everywhere=True)
+SERVICES = Resource("services", "Service", short=("svc",), everywhere=True, parts={"status": STATUS})
 DEFINITIONS = Resource(
     "customresourcedefinitions",
     "CustomResourceDefinition",
     "apiextensions.k8s.io",
-    short=("crd",),
+    short=("crd", "crds"),
     namespaced=False,
     parts={"status": STATUS},
 )
-NAMESPACES = Resource("namespaces", "Namespace", short=("ns",), namespaced=False)
+NAMESPACES = Resource("namespaces", "Namespace", short=("ns",), namespaced=False, parts={"status": STATUS})
+BUDGETS = Resource("poddisruptionbudgets", "PodDisruptionBudget", "policy", short=("pdb",), parts={"status": STATUS})
 
 RESOURCES = (
     NODES,
@@ -126,16 +127,17 @@ RESOURCES = (
     Resource("configmaps", "ConfigMap", short=("cm",)),
     Resource("secrets", "Secret"),
     Resource("jobs", "Job", "batch", everywhere=True, parts={"status": STATUS}),
-    Resource("poddisruptionbudgets", "PodDisruptionBudget", "policy", short=("pdb",), parts={"status": STATUS}),
+    BUDGETS,
 )
 """Those that the simulated cluster uses. A lab adds all others of a real server (:meth:`fake_kube.store.Store.add`)."""
 
 
-def defined(definition: dict[str, Any]) -> Resource:
-    """What a CustomResourceDefinition defines, in the version in which it is stored. Raises KeyError, TypeError or
-    ValueError for one that can't be read."""
+def defined(definition: dict[str, Any], version: dict[str, Any] | None = None) -> Resource:
+    """What a CustomResourceDefinition defines, in one of its versions, or that in which it is stored. Raises KeyError,
+    TypeError or ValueError for one that can't be read."""
     spec = definition["spec"]
-    names, (version,) = spec["names"], [one for one in spec["versions"] if one["storage"]]
+    names, version = spec["names"], version or max(spec["versions"], key=lambda one: one["storage"])
+    parts = (("scale", SCALE), ("status", STATUS))
     return Resource(
         name=names["plural"],
         kind=names["kind"],
@@ -143,7 +145,8 @@ def defined(definition: dict[str, Any]) -> Resource:
         version=version["name"],
         short=tuple(names.get("shortNames") or ()),
         namespaced=spec["scope"] == "Namespaced",
-        parts={"status": STATUS} if "status" in (version.get("subresources") or {}) else {},
+        parts={name: part for name, part in parts if name in (version.get("subresources") or {})},
+        everywhere="all" in (names.get("categories") or ()),
     )
 
 

@@ -52,16 +52,18 @@ class Scheduler(Watcher):
         nodes = self._candidates(pod)
         if not nodes:
             self._waiting[pod.name] = pod
+            if "conditions" not in pod.item["status"]:
+                self._api.report(pod)
             self._api.event("FailedScheduling", f"{pod.name}: 0/{len(self._api.nodes)} nodes are available")
             return
         self._api.bind(pod, nodes[self._api.pick("scheduler picks node", len(nodes))])
 
     def _candidates(self, pod: Pod) -> list[Node]:
         """Nodes that fit, the likeliest first: fewest pods of the same app, then the usual order."""
-        template = pod.template
+        app = pod.app or pod.template.app
         nodes = [node for node in self._api.nodes.values() if self._fits(pod, node)]
         if len(nodes) > 1:
-            apps = [other.node for other in self._api.pods.values() if other.app == template.app and other.active]
+            apps = [other.node for other in self._api.pods.values() if other.app == app and other.active]
             nodes.sort(key=lambda node: (not node.ready, node.unschedulable, apps.count(node.name)))
         return nodes
 
@@ -75,7 +77,7 @@ class Scheduler(Watcher):
             return False
         if not template.selector.matches(node.labels):
             return False
-        return not (template.spread_hosts and self._occupied(node, template.app))
+        return not (template.spread_hosts and self._occupied(node, pod.app or template.app))
 
     def _occupied(self, node: Node, app: str) -> bool:
         """Whether a pod of ``app`` blocks the node: one that is being deleted does, a finished one does not."""

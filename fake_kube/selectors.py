@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import operator
 import re
 from collections.abc import Callable, Iterator, Mapping
 from functools import lru_cache
@@ -11,7 +12,7 @@ Object = dict[str, Any]
 Test = Callable[[Object], bool]
 
 _SET = re.compile(r"\s*(?P<key>[\w./-]+)\s+(?P<how>in|notin)\s+\((?P<values>[^()]*)\)\s*")
-_ONE = re.compile(r"\s*(?P<not>!?)\s*(?P<key>[\w./-]+)\s*(?:(?P<how>==?|!=)\s*(?P<value>[\w./:-]*))?\s*")
+_ONE = re.compile(r"\s*(?P<not>!?)\s*(?P<key>[\w./-]+)\s*(?:(?P<how>==?|!=|<|>)\s*(?P<value>[\w./:-]*))?\s*")
 
 
 @lru_cache(maxsize=256)
@@ -60,6 +61,9 @@ def _among(key: str, values: list[str], wanted: bool) -> Callable[[Mapping[str, 
 def _single(key: str, how: str | None, value: str, absent: bool) -> Callable[[Mapping[str, str]], bool]:
     if how is None:
         return lambda labels: (key in labels) is not absent
+    if how in "<>":
+        limit, compare = int(value), operator.lt if how == "<" else operator.gt
+        return lambda labels: labels.get(key, "").isdigit() and compare(int(labels[key]), limit)
     return lambda labels: (labels.get(key) == value) is (how != "!=")
 
 
@@ -72,11 +76,14 @@ def by_fields(text: str) -> Test:
         if found is None:
             raise ValueError(f"invalid field selector {term!r}")
         tests.append((found[1].split("."), found[2] != "!=", found[3]))
-    return lambda one: all((_field(one, path) == value) is wanted for path, wanted, value in tests)
+    return lambda one: all((value in _field(one, path)) is wanted for path, wanted, value in tests)
 
 
-def _field(one: Object, path: list[str]) -> str:
+def _field(one: Object, path: list[str]) -> tuple[str, ...]:
+    """The texts that equal it."""
     found: Any = one
     for word in path:
         found = found.get(word) if isinstance(found, dict) else None
-    return "" if found is None else str(found)
+    if found is None:  # Go leaves out empty values
+        return "", "false", "0"
+    return (str(found).lower() if isinstance(found, bool) else str(found),)

@@ -6,7 +6,7 @@ they are. So whatever is made of an object (a view, a line of a table) holds as 
 
 from __future__ import annotations
 
-import re
+import json
 from collections import deque
 from collections.abc import Callable
 from typing import NamedTuple, TypeAlias
@@ -29,7 +29,19 @@ OWN = ("creationTimestamp", "deletionGracePeriodSeconds", "deletionTimestamp", "
 OWN_NOTHING = ("Endpoints", "EndpointSlice", "Event", "Lease", "Pod")
 """Kinds for which nobody has to look for what their objects own."""
 
-_NAME = re.compile(r"[a-z0-9:]([-a-z0-9.:]{0,251}[a-z0-9:])?")
+NO_GENERATION = ("Lease", "Namespace", "PersistentVolume", "PersistentVolumeClaim", "ResourceQuota", "Service")
+
+CONDITIONS = (
+    *("Available", "Complete", "ContainersReady", "DiskPressure", "Established", "Initialized", "MemoryPressure"),
+    *("NamesAccepted", "PIDPressure", "PodScheduled", "Progressing", "Ready"),
+)
+"""The types of conditions that the model writes."""
+
+POLICIES = {"Background": "", "Foreground": "foregroundDeletion", "Orphan": "orphan"}
+"""How an object is deleted -> the finalizer that it has meanwhile (Kubernetes' docs, "Garbage Collection")."""
+
+Key = tuple[str, str, str]
+"""Kind, namespace, name."""
 
 Check = Callable[[Object | None, Object], Object]
 """What the API server checks and fills in when a client writes an object of some kind: (the object as it was, None for
@@ -49,6 +61,11 @@ class Change(NamedTuple):
 Changes: TypeAlias = list[Change]
 
 
+def key_of(item: Object) -> Key:
+    meta = item["metadata"]
+    return item["kind"], meta.get("namespace", ""), meta["name"]
+
+
 class Store:
     """``version`` grows with each change. ``log`` has the last changes, and ``watchers`` are called with each at once.
 
@@ -64,6 +81,8 @@ class Store:
         self._now = now
         self.resources = {one.kind: one for one in RESOURCES}
         self._kept: dict[str, dict[tuple[str, str], Object]] = {kind: {} for kind in self.resources}
+        self._waiting: dict[Key, Objects] = {}
+        """Objects that are being deleted, and those that have to go before each."""
 
     def add(self, resource: Resource) -> None:
         """Keep objects of that kind, too."""
@@ -109,6 +128,8 @@ class Store:
         self.version += 1
         item = {**item, "metadata": {**meta, "resourceVersion": str(self.version)}}
         kept[key] = item
+        if item["kind"] == resources.DEFINITIONS.kind:
+            self.add(resources.defined(item))
         self._tell(Change(self.version, "MODIFIED" if before is not None else "ADDED", item, before))
         return item
 
@@ -121,28 +142,49 @@ class Store:
             del self.resources[made], self._kept[made]
         meta = item["metadata"]
         before = self._kept[item["kind"]].pop((meta.get("namespace", ""), meta["name"]))
+        self._waiting.pop(key_of(before), None)
         self.version += 1
         gone = {**before, "metadata": {**before["metadata"], "resourceVersion": str(self.version)}}
         self._tell(Change(self.version, "DELETED", gone, before))
         for left in self._owned(meta["uid"]) if item["kind"] not in OWN_NOTHING else ():
-            self.delete(left["kind"], left["metadata"].get("namespace", ""), left["metadata"]["name"])
-        for inside in self._inside(meta["name"]) if item["kind"] == "Namespace" else ():
-            self.remove(inside)
+            if len(left["metadata"]["ownerReferences"]) > 1:
+                self._release(left, meta["uid"])
+            elif self.find(*key_of(left)) is not None:
+                self.delete(*key_of(left))
+        self._finish()
 
-    def _inside(self, namespace: str) -> Objects:
-        return [one for kept in self._kept.values() for key, one in [*kept.items()] if key[0] == namespace]
+    def _finish(self) -> None:
+        """Let the objects go that have waited for others."""
+        for key, others in [*self._waiting.items()]:
+            if key in self._waiting and not any(self.find(*key_of(one)) for one in others if one["kind"] in self._kept):
+                del self._waiting[key]
+                item = self.get(*key)
+                left = [one for one in item["metadata"].get("finalizers", ()) if one not in POLICIES.values()]
+                if left:
+                    self.put({**item, "metadata": {**item["metadata"], "finalizers": left}})
+                else:
+                    self.remove(item)
 
-    def release(self, owner: Object) -> None:
-        """What ``owner`` has owned belongs to nobody, and stays when it goes."""
-        for one in self._owned(owner["metadata"]["uid"]):
-            meta = {key: part for key, part in one["metadata"].items() if key != "ownerReferences"}
-            self.put({**one, "metadata": meta})
+    def _release(self, item: Object, owner: str) -> None:
+        meta = dict(item["metadata"])
+        others = [one for one in meta.pop("ownerReferences") if one["uid"] != owner]
+        self.put({**item, "metadata": meta | ({"ownerReferences": others} if others else {})})
 
     def _owned(self, owner: str) -> Objects:
         every = [one for kept in self._kept.values() for one in kept.values() if "ownerReferences" in one["metadata"]]
-        return [
-            one for one in every if {reference["uid"] for reference in one["metadata"]["ownerReferences"]} == {owner}
-        ]
+        return [one for one in every if any(other["uid"] == owner for other in one["metadata"]["ownerReferences"])]
+
+    def collect(self, item: Object) -> None:
+        """Delete ``item`` if it names owners, and none of them is there."""
+        kind, namespace, name = key_of(item)
+        owners = item["metadata"].get("ownerReferences")
+        for one in owners or ():
+            resource = self.resources.get(one["kind"])
+            owner = resource and self.find(one["kind"], namespace if resource.namespaced else "", one["name"])
+            if resource is None or (owner and owner["metadata"]["uid"] == one["uid"]):
+                return
+        if owners and self.find(kind, namespace, name) is not None:
+            self.delete(kind, namespace, name)
 
     def _tell(self, change: Change) -> None:
         self.log.append(change)
@@ -152,48 +194,58 @@ class Store:
     # -- what clients write ---------------------------------------------------------------------------------------
 
     def create(
-        self, kind: str, namespace: str, item: Object, *, manager: str = "", dry: bool = False, applies: bool = False
+        self,
+        kind: str,
+        namespace: str,
+        item: Object,
+        *,
+        manager: str = "",
+        dry: bool = False,
+        applied: Object | None = None,
     ) -> Object:
-        """``applies``: by a server-side apply, as in :meth:`replace`."""
-        resource, meta = self.resources[kind], dict(item.get("metadata") or {})
+        """``applied`` is what a server-side apply has asked for."""
+        resource = self.resources[kind]
+        meta = {key: value for key, value in (item.get("metadata") or {}).items() if key not in OWN}
         if not meta.get("name") and meta.get("generateName"):
             meta["name"] = meta["generateName"] + uid(self.version, meta["generateName"])[:5]
         name = meta.get("name")
         if not isinstance(name, str) or not name:
             raise answers.invalid(resource, "", "metadata.name: Required value: name or generateName is required")
-        if not _NAME.fullmatch(name):
-            why = f'metadata.name: Invalid value: "{name}": a lowercase RFC 1123 subdomain'
-            raise answers.invalid(resource, name, why)
         if resource.namespaced:
-            self.get("Namespace", "", namespace)
+            if "deletionTimestamp" in self.get("Namespace", "", namespace)["metadata"]:
+                why = f"unable to create new content in namespace {namespace} because it is being terminated"
+                raise answers.forbidden(resource, name, why)
             meta["namespace"] = namespace
         if self.find(kind, namespace, name) is not None:
             raise answers.exists(resource, name)
         meta |= {"uid": uid(kind, namespace, name, self.version), "creationTimestamp": stamp(self._now())}
         new = {**item, "apiVersion": resource.api, "kind": kind, "metadata": meta}
-        if "status" in resource.parts and kind not in self.checks:
+        if kind not in self.checks and ("spec" in new or "status" in resource.parts) and kind not in NO_GENERATION:
             new["metadata"] = {**meta, "generation": 1}
         new = self._checked(resource, None, new)
         if dry:
             return new
-        if resource is resources.DEFINITIONS:
-            self.add(resources.defined(new))
-        return self.put(self._managed(new, manager, {}, item if applies else None))
+        return self.put(self._managed(new, manager, {}, applied))
 
     def _defined(self, old: Object | None, new: Object) -> Object:
         """A CustomResourceDefinition as a client has written it. It is in force at once."""
-        if old is not None:
-            return new
         resource = resources.defined(new)
+        if old is not None:
+            if resource.kind != resources.defined(old).kind:
+                raise ValueError(f'spec.names.kind: Invalid value: "{resource.kind}": field is immutable')
+            return new
         if resource.kind in self.resources:
             raise ValueError(f'spec.names.kind: Invalid value: "{resource.kind}": this lab has such objects already')
         now = stamp(self._now())
         conditions = [
-            {"type": kind, "status": "True", "lastTransitionTime": now, "reason": reason}
-            for kind, reason in (("NamesAccepted", "NoConflicts"), ("Established", "InitialNamesAccepted"))
+            {"type": kind, "status": "True", "lastTransitionTime": now, "reason": reason, "message": message}
+            for kind, reason, message in (
+                ("NamesAccepted", "NoConflicts", "no conflicts found"),
+                ("Established", "InitialNamesAccepted", "the initial names have been accepted"),
+            )
         ]
         status = {"acceptedNames": new["spec"]["names"], "conditions": conditions, "storedVersions": [resource.version]}
-        return {**new, "status": status}
+        return {**new, "metadata": {**new["metadata"], "generation": 1}, "status": status}
 
     def patch(
         self,
@@ -238,13 +290,16 @@ class Store:
         own = {key: kept[key] for key in (*OWN, "name", "namespace", "resourceVersion", "uid") if key in kept}
         new = {**item, "apiVersion": resource.api, "kind": kind, "metadata": {**written, **own}}
         if status:
-            new = {**old, "status": item.get("status")}
-        elif "status" in resource.parts and "status" in old:
-            new["status"] = old["status"]
-        new = self._checked(resource, old, new)
-        if "deletionTimestamp" in kept and {*(written.get("finalizers") or ())} - {*(kept.get("finalizers") or ())}:
-            why = "metadata.finalizers: Forbidden: no new finalizers can be added if the object is being deleted"
-            raise answers.invalid(resource, name, why)
+            new = {**old, "status": self._reported(old, item.get("status") or {})}
+        elif "status" in resource.parts:
+            new.pop("status", None)
+            new = self._checked(resource, old, new | ({"status": old["status"]} if "status" in old else {}))
+        else:
+            new = self._checked(resource, old, new)
+        added = [one for one in written.get("finalizers") or () if one not in (kept.get("finalizers") or ())]
+        if "deletionTimestamp" in kept and added:
+            why = "no new finalizers can be added if the object is being deleted, found new finalizers []string"
+            raise answers.invalid(resource, name, f"metadata.finalizers: Forbidden: {why}{{{json.dumps(added)[1:-1]}}}")
         if dry or new == old:
             return old if new == old else new
         if "generation" in kept:
@@ -252,10 +307,21 @@ class Store:
                 new |= {"spec": old["spec"]} if "spec" in old else {}  # still the same one for all that have read it
             else:
                 new["metadata"]["generation"] += 1
-        if kept.get("deletionTimestamp") and not kept["deletionGracePeriodSeconds"] and not written.get("finalizers"):
+        is_due = kept.get("deletionGracePeriodSeconds") == 0 and key_of(old) not in self._waiting
+        if is_due and not new["metadata"].get("finalizers"):
             self.remove(old)
             return new
         return self.put(self._managed(new, manager, old, applied))
+
+    def _reported(self, old: Object, status: Object) -> Object:
+        """The status after a client has written it. What a kubelet or controller of the model has written stays, as it
+        would write it again at once; clients may add to it."""
+        if old["kind"] not in self.checks:
+            return status
+        before = old["status"].get("conditions", ())
+        own = [one for one in before if one["type"] in CONDITIONS]
+        conditions = [*(one for one in status.get("conditions", ()) if one["type"] not in CONDITIONS), *own]
+        return {**status, **old["status"], **({"conditions": conditions} if conditions or before else {})}
 
     def _checked(self, resource: Resource, old: Object | None, new: Object) -> Object:
         check = self.checks.get(resource.kind)
@@ -263,7 +329,7 @@ class Store:
             return new
         name = new["metadata"]["name"]
         try:
-            return check(old, new if old is None else {**new, "status": old["status"]})
+            return check(old, new)
         except KeyError as missing:
             raise answers.invalid(resource, name, f"{missing.args[0]}: Required value") from None
         except (IndexError, TypeError, ValueError, AttributeError) as error:
@@ -287,21 +353,50 @@ class Store:
         return {**item, "metadata": {**item["metadata"], "managedFields": [*kept, entry]}}
 
     def delete(
-        self, kind: str, namespace: str, name: str, *, uid: str = "", grace: int | None = None, dry: bool = False
+        self,
+        kind: str,
+        namespace: str,
+        name: str,
+        *,
+        uid: str = "",
+        grace: int | None = None,
+        dry: bool = False,
+        policy: str = "Background",
     ) -> Object:
-        """The object as it was, or as it is while it goes: a pod until its kubelet has stopped it, and each object
-        until it has no finalizers. ``uid``: of the object that is meant."""
+        """The object as it was, or as it is while it goes: a pod until its kubelet has stopped it, a namespace until it
+        is empty, and each object until it has no finalizers. ``uid``: of the object that is meant. ``policy``: one of
+        :data:`POLICIES`."""
         old = self.get(kind, namespace, name)
         meta = old["metadata"]
         if uid and uid != meta["uid"]:
             raise answers.conflict(self.resources[kind], name)
-        if dry:
+        if dry or key_of(old) in self._waiting:
             return old
         left = 0 if kind != "Pod" else GRACE if grace is None else grace
+        going = {"deletionTimestamp": stamp(self._now() + left), "deletionGracePeriodSeconds": left}
+        if kind == "Namespace":
+            inside = [one for kept in self._kept.values() for key, one in kept.items() if key[0] == name]
+            return self._after({**old, "metadata": meta | going, "status": {"phase": "Terminating"}}, inside)
+        if POLICIES[policy] and kind not in OWN_NOTHING:
+            owned = self._owned(meta["uid"])
+            for one in owned if policy == "Orphan" else ():
+                self._release(one, meta["uid"])
+            held = meta | going | {"finalizers": [*meta.get("finalizers", ()), POLICIES[policy]]}
+            return self._after({**old, "metadata": held}, [] if policy == "Orphan" else owned)
         if not left and not meta.get("finalizers"):
             self.remove(old)
             return old
         if "deletionTimestamp" in meta and meta["deletionGracePeriodSeconds"] <= left:
             return old
-        going = {"deletionTimestamp": stamp(self._now() + left), "deletionGracePeriodSeconds": left}
-        return self.put({**old, "metadata": {**meta, **going}})
+        return self.put({**old, "metadata": meta | going})
+
+    def _after(self, item: Object, others: Objects) -> Object:
+        """Delete ``others``; ``item`` goes when they and what they own have gone."""
+        item = self.put(item)
+        owners = [one["metadata"]["uid"] for one in others if one["kind"] not in OWN_NOTHING]
+        self._waiting[key_of(item)] = [*others, *(one for owner in owners for one in self._owned(owner))]
+        for one in others:
+            if self.find(*key_of(one)) is not None:
+                self.delete(*key_of(one))
+        self._finish()
+        return item

@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 from typing import Any
 
+from fake_kube import selectors
 from fake_kube.objects import HASH_LABEL, Object, ProbeSpec, Selector, Template, Tolerance, resolve
 
 
@@ -14,13 +15,13 @@ def checked(old: Object | None, spec: Object, how: str, limits: Object) -> Objec
     for field in ("replicas", "minReadySeconds"):
         value = spec.get(field, 0)
         if not isinstance(value, int | float) or isinstance(value, bool) or value < 0:
-            raise ValueError(f"spec.{field}: Invalid value: {value!r}: must be a whole number, 0 or more")
-    wanted = (spec.get("selector") or {}).get("matchLabels") or {}
-    labels = spec["template"]["metadata"].get("labels") or {}
+            raise ValueError(f"spec.{field}: Invalid value: {value!r}: must be greater than or equal to 0")
     if old is None or spec["template"] is not old["spec"]["template"]:
         read(spec["template"])  # raises if it can't be read
-    if not wanted or any(labels.get(key) != value for key, value in wanted.items()):
-        raise ValueError("spec.template.metadata.labels: Invalid value: `selector` does not match template `labels`")
+    if not selectors.chooses(spec.get("selector") or None, spec["template"]):
+        labels = json.dumps(spec["template"]["metadata"].get("labels"), separators=(",", ":"))
+        why = "`selector` does not match template `labels`"
+        raise ValueError(f"spec.template.metadata.labels: Invalid value: {labels}: {why}")
     strategy = spec.get(how) or {}
     kind: str = strategy.get("type", "RollingUpdate")
     if kind != "RollingUpdate":
@@ -28,7 +29,7 @@ def checked(old: Object | None, spec: Object, how: str, limits: Object) -> Objec
     rolling = limits | (strategy.get("rollingUpdate") or {})
     if not any(resolve(rolling[name], 100, up=True) for name in ("maxSurge", "maxUnavailable")):
         field = f"spec.{how}.rollingUpdate.maxUnavailable"
-        raise ValueError(f"{field}: Invalid value: may not be 0 when `maxSurge` is 0")
+        raise ValueError(f"{field}: Invalid value: 0: may not be 0 when `maxSurge` is 0")
     return {**spec, how: {"type": kind, "rollingUpdate": rolling}}
 
 

@@ -28,7 +28,6 @@ class Events:
 
     def __init__(self, cluster: Cluster) -> None:
         self._cluster = cluster
-        self._namespace = cluster.namespace
         self._read = 0
         self._found: dict[Told, Object] = {}
 
@@ -49,12 +48,12 @@ class Events:
         if before is not None:
             self._found[told] = {**before, "count": before["count"] + 1, "lastTimestamp": when}
             return
-        kind, name = told.about
-        where = "default" if kind == "Node" else self._namespace
+        kind, (where, name) = told.about[0], self._cluster.place(told.about[1])
+        where = "default" if kind == "Node" else where
         digits = uid(*told.about, told.reason, told.message, at).replace("-", "")
         about = {"apiVersion": "apps/v1" if kind in _APPS else "v1", "kind": kind, "name": name}
-        about |= {"namespace": self._namespace} if kind != "Node" else {}
-        about |= {"uid": self._uid(kind, name)}
+        about |= {"namespace": where} if kind != "Node" else {}
+        about |= {"uid": self._uid(*told.about)}
         self._found[told] = {
             "apiVersion": "v1",
             "kind": "Event",
@@ -81,7 +80,7 @@ class Events:
         """Of the object, if it is still there; a node's events have its name in that place."""
         if kind == "ReplicaSet":
             return self._cluster.replicasets[name].uid if name in self._cluster.replicasets else name
-        found = self._cluster.store.find(kind, self._namespace, name)
+        found = self._cluster.store.find(kind, *self._cluster.place(name))
         return found["metadata"]["uid"] if found is not None else name
 
     def _told(self, event: Event) -> Told | None:
@@ -95,7 +94,7 @@ class Events:
                 return Told((kind, owner), "SuccessfulCreate", f"Created pod: {first}", f"{kind.lower()}-controller")
             case "Scheduled":
                 where = rest.removeprefix("on ")
-                message = f"Successfully assigned {self._namespace}/{first} to {where}"
+                message = f"Successfully assigned {'/'.join(self._cluster.place(first))} to {where}"
                 return Told(pod, "Scheduled", message, "default-scheduler")
             case "FailedScheduling":
                 return Told(pod, event.kind, f"{rest}.", "default-scheduler", True)

@@ -6,12 +6,10 @@ from collections.abc import Iterator, Mapping
 
 from fake_kube.cluster import Cluster
 from fake_kube.deployment import REVISION
-from fake_kube.objects import HASH_LABEL, REVISION_LABEL, Node, Object, Phase, ReplicaSet, moment, reference, stamp, uid
-from harness.cluster import CENTRAL
+from fake_kube.objects import HASH_LABEL, REVISION_LABEL, Node, Object, ReplicaSet, moment, reference, stamp, uid
 from harness.console.times import Times
 
-SERVICES = {"ovn-nb": 6641, "ovn-sb": 6642, "ovn-northd": 6643}
-"""Kube-OVN's services and their ports. The pod behind each has the label SERVICE-leader."""
+LAST_APPLIED = "kubectl.kubernetes.io/last-applied-configuration"
 
 
 class Manifests:
@@ -22,9 +20,12 @@ class Manifests:
         self._times = times
         self._history: dict[str, dict[str, tuple[float, Object]]] = {}
         """Templates that DaemonSets have had, by hash, and since when; oldest first."""
+        self._notes: dict[str, Object] = {}
+        """The annotations that the Deployment of each ReplicaSet had when that was its newest one."""
 
     def _meta(self, kind: str, name: str, created: float, labels: Mapping[str, str] | None = None) -> Object:
-        meta = {"name": name, "namespace": self._kube.namespace, "uid": uid(kind, name, created)}
+        namespace, short = self._kube.place(name)
+        meta = {"name": short, "namespace": namespace, "uid": uid(kind, name, created)}
         return {**meta, "creationTimestamp": stamp(created), **({"labels": labels} if labels else {})}
 
     def replicasets(self) -> Iterator[Object]:
@@ -35,19 +36,28 @@ class Manifests:
         labels = {**(written["metadata"].get("labels") or {}), HASH_LABEL: one.template_hash}
         pods = [pod for pod in self._kube.pods.values() if pod.owner == one.name and pod.active]
         notes = {"desired-replicas": one.desired, "max-replicas": one.maximum, "revision": one.revision}
-        prefix = REVISION.rpartition("/")[0]
-        meta = self._meta("ReplicaSet", one.name, one.created, labels)
-        meta["annotations"] = {f"{prefix}/{name}": str(number) for name, number in notes.items()}
-        meta["ownerReferences"] = [reference(self._kube.deployments[one.deployment])]
-        chosen = self._kube.deployments[one.deployment].item["spec"]["selector"]["matchLabels"]
+        prefix, owner = REVISION.rpartition("/")[0], self._kube.deployments.get(one.deployment)
+        meta = self._meta("ReplicaSet", one.name, one.created, labels) | {"generation": 1}
+        chosen, wait = {"matchLabels": labels}, 0.0
+        if owner is not None:
+            meta["ownerReferences"] = [reference(owner)]
+            chosen, wait = owner.item["spec"]["selector"], owner.min_ready_seconds
+            if owner.template_hash == one.template_hash:
+                self._notes[one.uid] = owner.item["metadata"].get("annotations") or {}
+        copied = {key: text for key, text in self._notes.get(one.uid, {}).items() if key != LAST_APPLIED}
+        meta["annotations"] = copied | {f"{prefix}/{name}": str(number) for name, number in notes.items()}
         counts = {"fullyLabeledReplicas": len(pods), "readyReplicas": sum(pod.ready for pod in pods)}
+        counts |= {
+            "availableReplicas": sum(pod.available(self._kube.now(), wait) for pod in pods),
+            "observedGeneration": 1,
+        }
         return {
             "apiVersion": "apps/v1",
             "kind": "ReplicaSet",
             "metadata": meta,
             "spec": {
                 "replicas": one.replicas,
-                "selector": {"matchLabels": {**chosen, HASH_LABEL: one.template_hash}},
+                "selector": chosen | {"matchLabels": chosen.get("matchLabels", {}) | {HASH_LABEL: one.template_hash}},
                 "template": {**written, "metadata": {**written["metadata"], "labels": labels}},
             },
             "status": {"replicas": len(pods), **{name: number for name, number in counts.items() if number}},
@@ -56,12 +66,12 @@ class Manifests:
     def revisions(self) -> Iterator[Object]:
         """What ``rollout history`` and ``rollout undo`` of DaemonSets read. A template that is back is the newest."""
         for one in self._kube.daemonsets.values():
-            known = self._history.setdefault(one.name, {})
+            known = self._history.setdefault(one.uid, {})
             if not known or [*known][-1] != one.template_hash:
                 known.pop(one.template_hash, None)
                 known[one.template_hash] = self._kube.now(), one.template.item
             for number, (digest, (at, template)) in enumerate(known.items(), start=1):
-                labels = {"app": one.app, REVISION_LABEL: digest}
+                labels = {**template["metadata"]["labels"], REVISION_LABEL: digest}
                 meta = self._meta("ControllerRevision", f"{one.name}-{digest}", at, labels)
                 yield {
                     "apiVersion": "apps/v1",
@@ -71,61 +81,12 @@ class Manifests:
                     "revision": number,
                 }
 
-    # -- services -----------------------------------------------------------------------------------------------
-
-    def services(self) -> Iterator[Object]:
-        """Kube-OVN's own (charts/kube-ovn/templates/nb-svc.yaml and its neighbours)."""
-        for number, (service, port) in enumerate(SERVICES.items(), start=11):
-            address = f"10.96.0.{number}"
-            yield {
-                "apiVersion": "v1",
-                "kind": "Service",
-                "metadata": self._meta("Service", service, 0.0),
-                "spec": {
-                    "clusterIP": address,
-                    "clusterIPs": [address],
-                    "ports": [{"name": service, "port": port, "protocol": "TCP", "targetPort": port}],
-                    "selector": {"app": CENTRAL, f"{service}-leader": "true"},
-                    "sessionAffinity": "None",
-                    "type": "ClusterIP",
-                },
-                "status": {"loadBalancer": {}},
-            }
-
-    def slices(self) -> Iterator[Object]:
-        """Who is behind Kube-OVN's services: the pod with the leader's label."""
-        for service, port in SERVICES.items():
-            label = f"{service}-leader"
-            pods = [pod for pod in self._kube.pods_of(CENTRAL) if pod.labels.get(label) == "true" and pod.address]
-            ends = [
-                {
-                    "addresses": [pod.address],
-                    "conditions": {"ready": pod.ready and not pod.terminating},
-                    "nodeName": pod.node,
-                    "targetRef": {"kind": "Pod", "name": pod.name, "namespace": self._kube.namespace},
-                }
-                for pod in pods
-                if pod.phase is Phase.RUNNING
-            ]
-            yield {
-                "apiVersion": "discovery.k8s.io/v1",
-                "kind": "EndpointSlice",
-                "metadata": self._meta("EndpointSlice", service, 0.0, {"kubernetes.io/service-name": service}),
-                "addressType": "IPv4",
-                "endpoints": ends,
-                "ports": [{"name": service, "port": port, "protocol": "TCP"}],
-            }
-
-    def endpoints(self) -> Iterator[Object]:
-        """The older form of the same."""
-        for one in self.slices():
-            ready = [end for end in one["endpoints"] if end["conditions"]["ready"]]
-            addresses = [
-                {"ip": end["addresses"][0], "nodeName": end["nodeName"], "targetRef": end["targetRef"]} for end in ready
-            ]
-            meta = self._meta("Endpoints", one["metadata"]["name"], 0.0)
-            subsets = {"subsets": [{"addresses": addresses, "ports": one["ports"]}]} if addresses else {}
-            yield {"apiVersion": "v1", "kind": "Endpoints", "metadata": meta, **subsets}
+    def everywhere(self, kind: str, name: str, **rest: Object) -> Iterator[Object]:
+        """An object that a controller puts into each namespace."""
+        for one in self._kube.store.list("Namespace"):
+            if "deletionTimestamp" not in (meta := one["metadata"]):
+                made = self._meta(kind, f"{meta['name']}/{name}", moment(meta["creationTimestamp"]))
+                yield {"apiVersion": "v1", "kind": kind, "metadata": made, **rest}
 
     def leases(self) -> Iterator[Object]:
         """Kubelets renew theirs every ten seconds."""

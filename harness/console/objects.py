@@ -4,22 +4,20 @@ others and are made when somebody looks."""
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Collection
+from collections.abc import Callable, Collection, Iterable
+from functools import partial
 from typing import Any
 
-from fake_kube import resources
+from fake_kube import answers, budgets, resources, templates
 from fake_kube.answers import Refusal
 from fake_kube.objects import Object, moment, stamp, uid
 from fake_kube.resources import Resource
-from fake_kube.store import Change
-from harness.console import schemas
+from fake_kube.store import Change, Key, key_of
+from harness.console import network, schemas
 from harness.console.cluster import LabCluster
 from harness.console.events import Events
 from harness.console.manifests import Manifests
 from harness.console.times import Times
-
-Key = tuple[str, str, str]
-"""Kind, namespace, name."""
 
 _TIMES = (
     *("creationTimestamp", "deletionTimestamp", "finishedAt", "firstTimestamp", "lastHeartbeatTime", "lastTimestamp"),
@@ -29,45 +27,48 @@ _MICROSECONDS = len("2026-01-01T00:00:00.000000Z")
 """So long are times of the cluster's clock. Clients write others into these fields."""
 
 
-def key_of(item: Object) -> Key:
-    meta = item["metadata"]
-    return item["kind"], meta.get("namespace", ""), meta["name"]
-
-
 class Objects:
     """``changed`` is set for a moment whenever something is new. ``watched`` has the kind of objects that each watcher
     wants to see, and ``news`` counts the changes of these. While it is ``silent``, watchers are told nothing."""
 
-    def __init__(self, cluster: LabCluster, times: Times) -> None:
+    def __init__(self, cluster: LabCluster, times: Times, authority: str = "") -> None:
+        """``authority``: the certificate by which pods know the API server."""
         self.times = times
         self.watched: list[Resource] = []
         self.changed = asyncio.Event()
         self.silent = False
         self.news = 0
         self._store = cluster.kube.store
-        self._clock = cluster.kube.clock
+        self._kube = cluster.kube
         for resource in schemas.served():
             if resource.kind not in self._store.resources:
                 self._store.add(resource)
-        for item in schemas.first_objects():
+        healthy = {"conditions": [{"type": "Healthy", "status": "True", "message": "ok"}]}
+        components = [
+            {"apiVersion": "v1", "kind": "ComponentStatus", "metadata": {"name": name}, **healthy}
+            for name in ("controller-manager", "etcd-0", "scheduler")
+        ]
+        for item in (*schemas.first_objects(), *components, *network.first_services(cluster.kube.namespace)):
             meta = {"uid": uid(*key_of(item)), "creationTimestamp": stamp(0.0)}
             self._store.put({**item, "metadata": item["metadata"] | meta})
         self._told = self._store.version
         self._shown: dict[Key, tuple[Object, Object]] = {}
         made = Manifests(cluster.kube, times)
-        self._made = {
+        self._made: dict[Resource, Callable[[], Iterable[Object]]] = {
             resources.REPLICASETS: made.replicasets,
             resources.REVISIONS: made.revisions,
-            resources.SLICES: made.slices,
-            resources.ENDPOINTS: made.endpoints,
+            resources.SLICES: partial(network.slices, cluster.kube),
+            resources.ENDPOINTS: partial(network.endpoints, cluster.kube),
+            self._store.resources["ServiceAccount"]: partial(made.everywhere, "ServiceAccount", "default"),
+            self._store.resources["ConfigMap"]: partial(
+                made.everywhere, "ConfigMap", "kube-root-ca.crt", data={"ca.crt": authority}
+            ),
             resources.LEASES: made.leases,
             resources.EVENTS: Events(cluster.kube).objects,
         }
         self._kept: dict[Resource, dict[Key, Object]] = {resource: {} for resource in self._made}
         self._stay = [key_of(item) for item in self._store.list(resources.NAMESPACES.kind)]
         """What a lab can't be without."""
-        for service in made.services():
-            self._store.put(service)
         times.passed.append(self._time_passed)
         self.refresh()
 
@@ -78,7 +79,12 @@ class Objects:
     @property
     def resources(self) -> Collection[Resource]:
         """All that there are now, also those that somebody has defined."""
-        return [*self._store.resources.values(), resources.NEWER_EVENTS]
+        definitions = self._store.list(resources.DEFINITIONS.kind)
+        versions = [(one, version) for one in definitions for version in one["spec"]["versions"]]
+        others = [
+            resources.defined(one, version) for one, version in versions if version["served"] > version["storage"]
+        ]
+        return [*self._store.resources.values(), resources.NEWER_EVENTS, *others]
 
     # -- looking --------------------------------------------------------------------------------------------------
 
@@ -91,11 +97,23 @@ class Objects:
         for resource, make in self._made.items():
             if not only or resource in only:
                 self._follow(resource, {key_of(item): item for item in make()})
+        for budget in self._store.list(resources.BUDGETS.kind):
+            self._count(budget)
         if self.version != self._told:
             kinds = [resource.kind for resource in self.watched]
             self.news += sum(change.item["kind"] in kinds for change in self.since(self._told))
             self._told = self.version
             self._wake()
+
+    def _count(self, budget: Object) -> None:
+        """Write its status, if that is another one now."""
+        seen = {"observedGeneration": budget["metadata"]["generation"]}
+        status: Object = budgets.status(self._kube, budget) | seen
+        if not status.items() <= budget.get("status", {}).items():
+            is_free = status["disruptionsAllowed"] > 0
+            said = str(is_free), stamp(self._kube.now()), "SufficientPods" if is_free else "InsufficientPods", ""
+            status["conditions"] = [templates.condition(budget.get("status", {}), "DisruptionAllowed", *said) | seen]
+            self._store.put({**budget, "status": status})
 
     def _wake(self) -> None:
         """All who wait for changes."""
@@ -105,7 +123,7 @@ class Objects:
     def fall_silent(self, seconds: float) -> None:
         """Hold all events back for so long, as an API server does whose watch cache lags behind etcd."""
         self.silent = True
-        self._clock.call_later(seconds, self._catch_up)
+        self._kube.clock.call_later(seconds, self._catch_up)
 
     def _catch_up(self) -> None:
         self.silent = False
@@ -116,7 +134,7 @@ class Objects:
         """Put what looks otherwise than at the last look into the store. Clients may have objects of that kind, too."""
         known, self._kept[resource] = self._kept[resource], made
         for key, item in made.items():
-            if known.get(key) != item:
+            if known.get(key) != item and self._store.find("Namespace", "", key[1]) is not None:
                 self._store.put(item)
         for key in [key for key in known if key not in made]:
             gone = self._store.find(*key)
@@ -143,8 +161,12 @@ class Objects:
             return self.times.stamp(moment(part))
         return part
 
-    def listed(self, resource: Resource, namespace: str) -> list[Object]:
-        """In the order of namespaces and names; ``namespace`` "": all of them."""
+    def listed(self, resource: Resource, namespace: str, version: int = 0) -> list[Object]:
+        """In the order of namespaces and names; ``namespace`` "": all of them. ``version``: as they were then."""
+        if 0 < version < self.version:
+            return [
+                self.shown(one) for key, one in sorted(self.at(resource, version).items()) if namespace in ("", key[1])
+            ]
         return [*map(self.shown, sorted(self._store.list(resource.kind, namespace), key=key_of))]
 
     def since(self, version: int) -> list[Change]:
@@ -169,34 +191,38 @@ class Objects:
         return self.shown(self._store.get(resource.kind, namespace, name))
 
     def definition(self, resource: Resource) -> Object | None:
-        """The CustomResourceDefinition of ``resource``; None for Kubernetes' own."""
-        return self._store.find(resources.DEFINITIONS.kind, "", resource.full_name)
+        """The version of the CustomResourceDefinition that defines ``resource``; None for Kubernetes' own."""
+        found = self._store.find(resources.DEFINITIONS.kind, "", resource.full_name)
+        return found and next(one for one in found["spec"]["versions"] if one["name"] == resource.version)
 
     # -- changing -------------------------------------------------------------------------------------------------
     # Each wakes who waits, and raises Refusal. ``namespace`` is "" for objects that are in none; ``how`` is as in
     # :class:`fake_kube.store.Store`.
 
     def create(self, resource: Resource, namespace: str, item: Object, manager: str = "", **how: Any) -> Object:
-        return self._changed(self._store.create(resource.kind, namespace, item, manager=manager, **how))
+        item = network.allocated(self._kube, item, {}) if resource is resources.SERVICES else item
+        return self._changed(self._store.create(resource.kind, namespace, item, manager=manager, **how), **how)
 
     def change(
         self, resource: Resource, namespace: str, name: str, new: Object, manager: str = "", **how: Any
     ) -> Object:
         """Put ``new``, or only its status, in the object's place. With a version it must be that of the object."""
-        return self._changed(self._store.replace(resource.kind, namespace, name, new, manager=manager, **how))
+        if resource is resources.SERVICES:
+            new = network.allocated(self._kube, new, self._store.get(resource.kind, namespace, name))
+        return self._changed(self._store.replace(resource.kind, namespace, name, new, manager=manager, **how), **how)
 
-    def delete(self, resource: Resource, namespace: str, name: str, *, at_once: bool, dry: bool = False) -> Object:
-        """The object as it was, or as it is while it goes."""
+    def delete(self, resource: Resource, namespace: str, name: str, *, evicts: bool = False, **how: Any) -> Object:
+        """The object as it was, or as it is while it goes. ``evicts``: a pod, if its budget allows that."""
         if (resource.kind, namespace, name) in self._stay:
-            why = f'namespaces "{name}" is forbidden: this namespace may not be deleted'
-            raise Refusal(403, "Forbidden", why, name=name, kind=resource.name)
-        grace = 0 if at_once else None
-        return self._changed(self._store.delete(resource.kind, namespace, name, grace=grace, dry=dry))
+            raise answers.forbidden(resource, name, "this namespace may not be deleted")
+        if resource is not resources.PODS:
+            self.refresh()  # what it owns
+        delete = self._kube.evict if evicts else partial(self._store.delete, resource.kind)
+        return self._changed(delete(namespace, name, **how), dry=True)
 
-    def release(self, resource: Resource, namespace: str, name: str) -> None:
-        """What the object owns stays when it goes."""
-        self._store.release(self._store.get(resource.kind, namespace, name))
-
-    def _changed(self, item: Object) -> Object:
+    def _changed(self, item: Object, *, dry: bool = False, **_how: Any) -> Object:
         self.refresh()
+        if not dry and "ownerReferences" in item["metadata"] and item["kind"] != "Pod":
+            self._store.collect(item)
+            self.refresh()
         return self.shown(item)

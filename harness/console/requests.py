@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import asyncio
+import base64
 import json
+import re
 from collections.abc import AsyncIterator, Callable, Collection, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Any, NamedTuple
 
 import jsonpatch
@@ -15,17 +17,43 @@ import yaml
 from fake_kube import answers, ownership, patches, resources, selectors
 from fake_kube.answers import Refusal
 from fake_kube.resources import Resource
-from fake_kube.store import Change
+from fake_kube.store import POLICIES, Change, Key, key_of
 from harness.console import schemas, tables
-from harness.console.objects import Key, Objects, key_of
+from harness.console.objects import Objects
+from harness.console.quick import jsonpath
 
 Object = dict[str, Any]
 
 APPLY, POINTERS = "application/apply-patch+yaml", "application/json-patch+json"
-TABLE = "as=Table"
+TABLE, METADATA = "as=Table", "as=PartialObjectMetadata"
 BOOKMARK = "k8s.io/initial-events-end"
 WATCH_LASTS = 3600.0
 """Seconds for which a watch stays open if the client does not say."""
+
+
+FIELDS = {
+    "Event": (
+        *(f"involvedObject.{name}" for name in ("apiVersion", "fieldPath", "kind", "name", "namespace", "uid")),
+        *("involvedObject.resourceVersion", "reason", "reportingComponent", "source", "type"),
+    ),
+    "Job": ("status.successful",),
+    "Namespace": ("status.phase",),
+    "Node": ("spec.unschedulable",),
+    "Pod": (
+        *(
+            f"spec.{name}"
+            for name in ("hostNetwork", "nodeName", "restartPolicy", "schedulerName", "serviceAccountName")
+        ),
+        *("status.nominatedNodeName", "status.phase", "status.podIP", "status.podIPs"),
+    ),
+    "ReplicaSet": ("status.replicas",),
+    "Secret": ("type",),
+    "Service": ("spec.clusterIP", "spec.type"),
+}
+"""By which objects can be chosen, besides their name and namespace (Kubernetes' docs, "Field Selectors")."""
+OPTIONS = {"dryRun": ["All"], "fieldValidation": ["Ignore", "Strict", "Warn"], "propagationPolicy": [*POLICIES]}
+_RETURNED = ("PersistentVolume", "PersistentVolumeClaim", "Pod", "Service", "ServiceAccount", "StorageClass")
+"""Kinds whose objects are the answer to their deletion; for others it is a Status."""
 
 
 class Target(NamedTuple):
@@ -42,15 +70,38 @@ def target(path: str, known: Collection[Resource] = resources.RESOURCES) -> Targ
     words = [word for word in path.split("/") if word]
     group, version, rest = ("", words[1], words[2:]) if words[0] == "api" else (words[1], words[2], words[3:])
     namespace = ""
-    if len(rest) > 2 and rest[0] == "namespaces":
+    if len(rest) > 2 and rest[0] == "namespaces" and rest[2] not in ("status", "finalize"):
         namespace, rest = rest[1], rest[2:]
     found = resources.found(known, group, version, rest[0]) if rest else None
-    if found is None or len(rest) > 3:
-        raise Refusal(404, "NotFound", "the server could not find the requested resource")
     name, part = [*rest[1:], "", ""][:2]
-    if part and part not in found.parts:
+    if found is not None and part not in found.parts and part in schemas.of_real(found).get("parts", ()):
+        raise answers.not_allowed(f"{found.name}/{part}")
+    is_placed = found is not None and (bool(namespace) is found.namespaced or not (name or namespace))
+    if found is None or not is_placed or len(rest) > 3 or (part and part not in found.parts):
         raise Refusal(404, "NotFound", "the server could not find the requested resource")
-    return Target(found, namespace if found.namespaced else "", name, part)
+    return Target(found, namespace, name, part)
+
+
+def _options(kind: str, *whys: str) -> Refusal:
+    return answers.invalid(Resource("", f"{kind}Options", "meta.k8s.io"), "", *whys)
+
+
+def _check_options(kind: str, options: Mapping[str, Any]) -> None:
+    for name, known in OPTIONS.items():
+        if options.get(name) and options[name] not in (*known, known):
+            listed = ", ".join(map(json.dumps, known))
+            raise _options(kind, f"{name}: Unsupported value: {json.dumps(options[name])}: supported values: {listed}")
+
+
+def decoded(text: bytes) -> Any:
+    """JSON or YAML. Raises ValueError."""
+    try:
+        return json.loads(text)
+    except ValueError:
+        try:
+            return json.loads(json.dumps(yaml.safe_load(text), default=lambda time: time.isoformat()))
+        except (yaml.YAMLError, AttributeError, TypeError) as error:
+            raise ValueError(str(error)) from None
 
 
 @dataclass(frozen=True, slots=True)
@@ -63,10 +114,18 @@ class Wanted:
     chosen: Callable[[Object], bool]
     admit: Callable[[Object], None] = lambda _item: None
     """Raises :class:`Refusal` if this client may not write that object."""
+    warnings: list[str] = field(default_factory=list)
+    """What the answer is to warn of."""
 
     @staticmethod
     def of(query: Mapping[str, str], accept: str, agent: str) -> Wanted:
-        """Raises :class:`Refusal` for a selector that can't be read."""
+        """Raises :class:`Refusal` for a selector or another parameter that can't be read."""
+        for name in ("gracePeriodSeconds", "limit", "timeoutSeconds"):
+            if not re.fullmatch(r"-?\d*", query.get(name, "")):
+                raise answers.bad(f'strconv.ParseInt: parsing "{query[name]}": invalid syntax')
+        if not (asked := query.get("resourceVersion") or "0").isdigit():
+            why = f'resourceVersion: Invalid value: "{asked}": strconv.ParseUint: parsing "{asked}": invalid syntax'
+            raise Refusal(500, "", why) if "watch" in query else answers.bad(f"invalid resource version: {why}")
         try:
             labels = selectors.by_labels(query.get("labelSelector", ""))
             fields = selectors.by_fields(query.get("fieldSelector", ""))
@@ -110,7 +169,16 @@ class Requests:
     # -- answers in the form that is asked for ----------------------------------------------------------------------
 
     def one(self, resource: Resource, item: Object, wanted: Wanted) -> Object:
-        return self._table(resource, [item], wanted) if TABLE in wanted.accept else resource.shown(item)
+        if TABLE in wanted.accept:
+            return self._table(resource, [item], wanted)
+        return tables.metadata(item) if METADATA in wanted.accept else resource.shown(item)
+
+    def unknown_field(self, resource: Resource, query: Mapping[str, str]) -> str:
+        """The first field of the selector by which such objects can't be chosen; "" if there is none."""
+        own = [one["jsonPath"][1:] for one in (self._objects.definition(resource) or {}).get("selectableFields", ())]
+        known = ("metadata.name", "metadata.namespace", *FIELDS.get(resource.kind, own))
+        named = re.findall(r"(?:^|,)([^,!=]+)", query.get("fieldSelector", ""))
+        return next((one for one in named if one not in known and not resource.renamed), "")
 
     def _table(self, resource: Resource, items: list[Object], wanted: Wanted) -> Object:
         version = str(self._objects.version)
@@ -118,135 +186,177 @@ class Requests:
             version = items[0]["metadata"]["resourceVersion"]
         whole = wanted.query.get("includeObject") == "Object"
         now = self._objects.times.now()
-        return tables.table(resource.kind, items, now, version=version, whole=whole)
+        columns = tables.columns(resource.kind, self._objects.definition(resource))
+        return tables.table(columns, items, now, version=version, whole=whole)
 
     def listed(self, about: Target, wanted: Wanted) -> Object:
-        if not (wanted.query.get("resourceVersion") or "0").isdigit():
-            raise answers.bad(f"resourceVersion: Invalid value: {wanted.query['resourceVersion']!r}")
-        items = [one for one in self._objects.listed(about.resource, about.namespace) if wanted.chosen(one)]
+        """All objects, or a page of them. All pages show the objects as they were at the first one."""
+        query, version = wanted.query, self._objects.version
+        asked = query.get("resourceVersion") or "0"
+        if int(asked) > version:
+            cause = {"reason": "ResourceVersionTooLarge", "message": "Too large resource version"}
+            raise Refusal(504, "Timeout", f"Timeout: {cause['message']}: {asked}, current: {version}", causes=[cause])
+        if query.get("resourceVersionMatch") and not query.get("resourceVersion"):
+            why = "resourceVersionMatch is forbidden unless resourceVersion is provided"
+            raise _options("List", f"resourceVersionMatch: Forbidden: {why}")
+        start, version = 0, int(asked) if query.get("resourceVersionMatch") == "Exact" else version
+        if query.get("continue"):
+            try:
+                version, start = map(int, base64.urlsafe_b64decode(query["continue"]).split())
+            except ValueError as error:
+                raise answers.bad(f"invalid continue token: continue key is not valid: {error}") from None
+        items = [*filter(wanted.chosen, self._objects.listed(about.resource, about.namespace, version))][start:]
+        meta: Object = {"resourceVersion": str(version)}
+        limit = int(query.get("limit") or 0) if query.get("resourceVersion") != "0" else 0
+        if 0 < limit < len(items):
+            meta["continue"] = base64.urlsafe_b64encode(f"{version} {start + limit}".encode()).decode()
+            meta["remainingItemCount"], items = len(items) - limit, items[:limit]
         if TABLE in wanted.accept:
-            return self._table(about.resource, items, wanted)
-        shown = map(about.resource.shown, items)
-        bare = [{key: value for key, value in one.items() if key not in ("apiVersion", "kind")} for one in shown]
-        meta = {"resourceVersion": str(self._objects.version)}
-        return {"kind": f"{about.resource.kind}List", "apiVersion": about.resource.api, "metadata": meta, "items": bare}
+            return self._table(about.resource, items, wanted) | {"metadata": meta}
+        return self._list(about.resource, items, wanted) | {"metadata": meta}
+
+    def _list(self, resource: Resource, items: list[Object], wanted: Wanted) -> Object:
+        shown = [self.one(resource, one, wanted) for one in items]
+        if METADATA in wanted.accept:
+            return {"kind": "PartialObjectMetadataList", "apiVersion": "meta.k8s.io/v1", "items": shown}
+        if self._objects.definition(resource) is None:
+            shown = [{key: value for key, value in one.items() if key not in ("apiVersion", "kind")} for one in shown]
+        return {"kind": f"{resource.kind}List", "apiVersion": resource.api, "metadata": {}, "items": shown}
 
     # -- changes ----------------------------------------------------------------------------------------------------
 
-    def create(self, about: Target, body: Any, wanted: Wanted, *, applies: bool = False) -> Object:
-        if not isinstance(body, dict):
-            raise answers.bad("the body of the request is no object")
-        if body.get("kind") not in (None, about.resource.kind):
-            raise answers.bad(
-                f"{body['kind']} in version {body.get('apiVersion')!r} cannot be handled as a {about.resource.kind}"
-            )
-        namespace = about.namespace or "default" if about.resource.namespaced else ""
-        if (body.get("metadata") or {}).get("namespace") not in (None, "", namespace):
-            raise answers.bad("the namespace of the provided object does not match the namespace sent on the request")
-        where = about.resource, namespace, about.resource.stored(self._read(about, body, wanted))
-        return about.resource.shown(self._objects.create(*where, wanted.manager, dry=wanted.dry, applies=applies))
+    def exists(self, about: Target) -> bool:
+        try:
+            return bool(self._objects.get(about.resource, about.namespace, about.name))
+        except Refusal:
+            return False
+
+    def create(self, about: Target, body: Any, wanted: Wanted, applied: Object | None = None) -> Object:
+        _check_options("Create", wanted.query)
+        if _meta(about, body).get("resourceVersion") and applied is None:
+            raise Refusal(500, "", "resourceVersion should not be set on objects to be created")
+        if "status" in about.resource.parts and about.resource is not resources.NODES:
+            body = {key: part for key, part in body.items() if key != "status"}
+        where = about.resource, about.namespace, about.resource.stored(self._read(about, body, None, wanted))
+        return about.resource.shown(self._objects.create(*where, wanted.manager, dry=wanted.dry, applied=applied))
 
     def replace(self, about: Target, body: Any, wanted: Wanted) -> Object:
-        if not isinstance(body, dict):
-            raise answers.bad("the body of the request is no object")
-        meta = body.get("metadata") or {}
-        if not meta.get("name"):
-            why = f"the name of the object ({about.name} based on URL) was undeterminable: name must be provided"
-            raise answers.bad(why)
-        if meta["name"] != about.name:
-            why = f"the name of the object ({meta['name']}) does not match the name on the URL ({about.name})"
-            raise answers.bad(why)
-        self._check(about, about.namespace, about.name, {"uid": meta.get("uid")})
-        if self._objects.definition(about.resource) is not None and not meta.get("resourceVersion"):
+        _check_options("Update", wanted.query)
+        meta, resource = _meta(about, body), about.resource
+        old = self._objects.get(resource, about.namespace, about.name)
+        _check_same(resource, old, {"uid": meta.get("uid")})
+        is_strict = resource in (resources.BUDGETS, resources.DEFINITIONS, resources.LEASES)
+        if not meta.get("resourceVersion") and (is_strict or self._objects.definition(resource) is not None):
             why = "metadata.resourceVersion: Invalid value: 0: must be specified for an update"
-            raise answers.invalid(about.resource, about.name, why)
-        return self._change(about, body, wanted)
+            raise answers.invalid(Resource("", resource.name, resource.group), about.name, why)
+        return self._change(about, old, body, wanted)
 
     def patch(self, about: Target, kind: str, text: bytes, wanted: Wanted) -> Object:
         kinds = [POINTERS, *patches.KINDS, APPLY]
-        if self._objects.definition(about.resource) is not None:
+        if self._objects.definition(about.resource) is not None and about.part != "scale":
             kinds.remove(patches.STRATEGIC)  # it needs types that only Kubernetes' own objects have
         if kind not in kinds:
-            known = ", ".join(kinds)
-            raise Refusal(
-                415,
-                "UnsupportedMediaType",
-                f"the body of the request was in an unknown format - accepted media types include: {known}",
+            said = (
+                f"the body of the request was in an unknown format - accepted media types include: {', '.join(kinds)}"
             )
+            raise Refusal(415, "UnsupportedMediaType", said)
+        _check_options("Patch", wanted.query)
+        if kind == APPLY and not wanted.query.get("fieldManager"):
+            raise _options("Patch", "fieldManager: Required value: is required for apply patch")
+        if kind != APPLY and "force" in wanted.query:
+            raise _options("Patch", "force: Forbidden: may not be specified for non-apply patch")
         try:
-            patch = yaml.safe_load(text) if kind == APPLY else json.loads(text)
-        except (yaml.YAMLError, ValueError) as error:
+            patch = decoded(text) if kind == APPLY else json.loads(text)
+        except ValueError as error:
             raise answers.bad(f"error decoding patch: {error}") from None
+        if not isinstance(patch, list if kind == POINTERS else dict):
+            raise answers.bad(f"error decoding patch: it is no {'array' if kind == POINTERS else 'object'}")
         if about.part == "scale":
             return self.scale(about, lambda old: _patched(about, kind, old, patch), wanted)
         if kind == APPLY and isinstance(patch, dict):
-            patch = about.resource.stored(patch)
-            try:
-                old = self._objects.get(about.resource, about.namespace, about.name)
-            except Refusal:
-                return self.create(about, patch, wanted, applies=True)
-            new = ownership.applied(old, patch, wanted.manager, force=wanted.is_true("force"))
-            return self._change(about, new, wanted, patch)
-        old = about.resource.shown(self._objects.get(about.resource, about.namespace, about.name))
-        return self._change(about, _patched(about, kind, old, patch), wanted, patched=True)
+            return self._apply(about, patch, wanted)
+        old = self._objects.get(about.resource, about.namespace, about.name)
+        new = _patched(about, kind, about.resource.shown(old), patch)
+        if (uid := _meta(about, new).get("uid")) not in (None, "", old["metadata"]["uid"]):
+            raise answers.invalid(
+                about.resource, about.name, f'metadata.uid: Invalid value: "{uid}": field is immutable'
+            )
+        return self._change(about, old, new, wanted, patched=True)
+
+    def _apply(self, about: Target, config: Object, wanted: Wanted) -> Object:
+        """A server-side apply."""
+        if not config.get("kind") or not config.get("apiVersion"):
+            raise answers.bad(f"invalid object type: /{config.get('apiVersion', '')}, Kind={config.get('kind', '')}")
+        config = {**config, "metadata": {"name": about.name} | (config.get("metadata") or {})}
+        _meta(about, config)
+        stored = about.resource.stored(config)
+        if not about.part and not self.exists(about):
+            return self.create(about, config, wanted, stored)
+        old = self._objects.get(about.resource, about.namespace, about.name)
+        new = ownership.applied(old, stored, wanted.manager, force=wanted.is_true("force"))
+        return self._change(about, old, about.resource.shown(new), wanted, stored)
 
     def _change(
-        self, about: Target, new: Object, wanted: Wanted, applied: Object | None = None, *, patched: bool = False
+        self, about: Target, old: Object, new: Object, wanted: Wanted, applied: Object | None = None, **how: bool
     ) -> Object:
-        new = self._read(about, about.resource.shown(new), wanted, patched=patched)
+        new = self._read(about, new, about.resource.shown(old), wanted, **how)
         where = about.resource, about.namespace, about.name, about.resource.stored(new)
         status = about.part == "status"
         found = self._objects.change(*where, wanted.manager, status=status, dry=wanted.dry, applied=applied)
         return about.resource.shown(found)
 
-    def _read(self, about: Target, item: Object, wanted: Wanted, *, patched: bool = False) -> Object:
+    def _read(self, about: Target, item: Object, old: Object | None, wanted: Wanted, **how: bool) -> Object:
         """As the server keeps it. Raises :class:`Refusal`."""
-        strict, definition = wanted.query.get("fieldValidation") == "Strict", self._objects.definition(about.resource)
-        found = schemas.read(about.resource, item, strict=strict, patched=patched, definition=definition)
+        ways = {"Warn": wanted.warnings.append, "Ignore": lambda _said: None, "Strict": None}
+        unknown, version = ways[wanted.query.get("fieldValidation") or "Warn"], self._objects.definition(about.resource)
+        found = schemas.read(about.resource, item, old, version=version, unknown=unknown, **how)
         wanted.admit(found)
         return found
 
     def delete(self, about: Target, body: Any, wanted: Wanted) -> Object:
-        options = body if isinstance(body, dict) else {}
-        orphans = "Orphan" in (options.get("propagationPolicy"), wanted.query.get("propagationPolicy"))
-        grace = options.get("gracePeriodSeconds", wanted.query.get("gracePeriodSeconds"))
-        dry = wanted.dry or options.get("dryRun") == ["All"]
+        """One object, or all that are chosen. ``body`` has DeleteOptions, or is an Eviction with them."""
+        evicts, resource = about.part == "eviction", about.resource
+        options = {**wanted.query, **(((body or {}).get("deleteOptions") if evicts else body) or {})}
+        _check_options("Delete", options)
+        grace, orphans = options.get("gracePeriodSeconds"), options.get("orphanDependents") in (True, "true")
+        how: Object = {
+            "dry": bool(options.get("dryRun")),
+            "grace": None if grace in (None, "") or int(grace) < 0 else int(grace),
+        }
+        policy = options.get("propagationPolicy") or ("Orphan" if orphans else "Background")
         if about.name:
-            names = [(about.namespace, about.name)]
+            items = [self._objects.get(resource, about.namespace, about.name)]
         else:
-            items = [one for one in self._objects.listed(about.resource, about.namespace) if wanted.chosen(one)]
-            names = [(one["metadata"].get("namespace", ""), one["metadata"]["name"]) for one in items]
-        was: Object = {"kind": "Status", "apiVersion": "v1", "metadata": {}, "status": "Success"}
-        for namespace, name in names:
-            self._check(about, namespace, name, options.get("preconditions") or {})
-            if orphans and not dry:
-                self._objects.release(about.resource, namespace, name)
-            gone = self._objects.delete(about.resource, namespace, name, at_once=str(grace) == "0", dry=dry)
-            was = about.resource.shown(gone)
-        return was
-
-    def _check(self, about: Target, namespace: str, name: str, wanted: Object) -> None:
-        """Raises :class:`Refusal` if the object is not the one that is meant."""
-        meta = self._objects.get(about.resource, namespace, name)["metadata"]
-        for field in ("uid", "resourceVersion"):
-            if wanted.get(field) not in (None, meta[field]):
-                raise answers.conflict(about.resource, name)
+            items = [*filter(wanted.chosen, self._objects.listed(resource, about.namespace))]
+        for number, item in enumerate(items):
+            _check_same(resource, item, options.get("preconditions") or {})
+            if self.exists(Target(resource, *key_of(item)[1:], "")):  # not gone with one before it
+                items[number] = self._objects.delete(resource, *key_of(item)[1:], evicts=evicts, policy=policy, **how)
+        if not about.name:
+            return self._list(resource, items, wanted)
+        meta, done = items[0]["metadata"], {"kind": "Status", "apiVersion": "v1", "metadata": {}, "status": "Success"}
+        if evicts:
+            return done | {"code": 201}
+        if resource.kind in _RETURNED or "deletionTimestamp" in meta or resource is resources.DEFINITIONS:
+            return resource.shown(items[0])
+        return done | {"details": answers.about(resource, about.name) | {"uid": meta["uid"]}}
 
     def scale(self, about: Target, change: Callable[[Object], Object] | None, wanted: Wanted) -> Object:
         """The subresource of that name; ``change`` makes the new one of the old one."""
         item = self._objects.get(about.resource, about.namespace, about.name)
-        found = _scale(item)
+        paths = (self._objects.definition(about.resource) or {}).get("subresources", {}).get("scale", {})
         if change is not None:
-            new = change(found)
-            replicas = (new.get("spec") or {}).get("replicas", 0)
-            if not isinstance(replicas, int):
-                raise answers.invalid(about.resource, about.name, "spec.replicas: Invalid value: must be an integer")
-            spec = {**item["spec"], "replicas": replicas}
-            version = (new.get("metadata") or {}).get("resourceVersion")
-            meta = {**item["metadata"], "resourceVersion": version or item["metadata"]["resourceVersion"]}
-            changed = {**item, "metadata": meta, "spec": spec}
-            found = _scale(self._objects.change(about.resource, about.namespace, about.name, changed, wanted.manager))
-        return found
+            new = change(_scale(item, paths))
+            patch = (new.get("spec") or {}).get("replicas", 0)
+            if not isinstance(patch, int) or patch < 0:
+                why = f"spec.replicas: Invalid value: {json.dumps(patch)}: must be greater than or equal to 0"
+                raise answers.invalid(Resource("", "Scale", "autoscaling"), about.name, why)
+            for word in reversed(paths.get("specReplicasPath", ".spec.replicas").split(".")[1:]):
+                patch = {word: patch}
+            patch["metadata"] = {"resourceVersion": (new.get("metadata") or {}).get("resourceVersion")}
+            where = about.resource, about.namespace, about.name, patches.merged(item, patch)
+            item = self._objects.change(*where, wanted.manager, dry=wanted.dry)
+        return _scale(item, paths)
 
     # -- watching ---------------------------------------------------------------------------------------------------
 
@@ -259,8 +369,7 @@ class Requests:
             yield {"type": "ERROR", "object": refusal.status}
 
     async def _watched(self, about: Target, wanted: Wanted) -> AsyncIterator[Object]:
-        since = wanted.query.get("resourceVersion", "0")
-        at = int(since) if since.isdigit() else 0
+        at = int(wanted.query.get("resourceVersion") or 0)
         first = wanted.is_true("sendInitialEvents")
         seen: set[Key] = set()
         if at == 0 or first:
@@ -317,6 +426,34 @@ def _covers(about: Target, key: Key) -> bool:
     return kind == about.resource.kind and about.namespace in ("", namespace)
 
 
+def _meta(about: Target, body: Any) -> Object:
+    """The metadata of an object that a client has sent. Raises :class:`Refusal` if the URL is about another one."""
+    meta, resource = (body.get("metadata") or {}) if isinstance(body, dict) else None, about.resource
+    if not isinstance(meta, dict):
+        raise answers.bad(f"the object provided is unrecognized (must be of type {resource.kind})")
+    kind, api = body.get("kind") or resource.kind, body.get("apiVersion") or resource.api
+    if (kind, api) != (resource.kind, resource.api):
+        raise answers.bad(f'{kind} in version "{api}" cannot be handled as a {resource.kind}')
+    if resource.namespaced and meta.get("namespace") not in (None, "", about.namespace):
+        raise answers.bad("the namespace of the provided object does not match the namespace sent on the request")
+    if about.name and not meta.get("name"):
+        raise answers.bad(
+            f"the name of the object ({about.name} based on URL) was undeterminable: name must be provided"
+        )
+    if about.name and meta["name"] != about.name:
+        raise answers.bad(f"the name of the object ({meta['name']}) does not match the name on the URL ({about.name})")
+    return meta
+
+
+def _check_same(resource: Resource, item: Object, wanted: Object) -> None:
+    """Raises :class:`Refusal` if ``item`` is not the object, or the version of it, that is meant."""
+    meta = item["metadata"]
+    for key, name in (("uid", "UID"), ("resourceVersion", "ResourceVersion")):
+        if wanted.get(key) not in (None, "", meta[key]):
+            why = f"the {name} in the precondition ({wanted[key]}) does not match the {name} in record ({meta[key]})"
+            raise answers.conflict(resource, meta["name"], why)
+
+
 def _patched(about: Target, kind: str, old: Object, patch: Any) -> Object:
     """Raises :class:`Refusal` for a patch that does not fit."""
     try:
@@ -337,16 +474,18 @@ def by_pointers(item: Object, patch: Any) -> Object:
     return changed
 
 
-def _scale(item: Object) -> Object:
+def _scale(item: Object, paths: Mapping[str, str]) -> Object:
+    """``paths``: where a CustomResourceDefinition has the numbers."""
     names = ("name", "namespace", "uid", "resourceVersion", "creationTimestamp")
-    labels = item["spec"]["selector"]["matchLabels"]
+    spec, status = (
+        int(jsonpath.find(f"{{{paths.get(f'{part}ReplicasPath', f'.{part}.replicas')}}}", item) or 0)
+        for part in ("spec", "status")
+    )
+    chosen = {} if paths else {"selector": selectors.written(item["spec"].get("selector", {}))}
     return {
         "kind": "Scale",
         "apiVersion": "autoscaling/v1",
-        "metadata": {name: item["metadata"][name] for name in names},
-        "spec": {"replicas": item["spec"].get("replicas", 1)},
-        "status": {
-            "replicas": item.get("status", {}).get("replicas", 0),
-            "selector": ",".join(f"{key}={value}" for key, value in labels.items()),
-        },
+        "metadata": {name: part for name, part in item["metadata"].items() if name in names},
+        "spec": {"replicas": spec} if spec else {},
+        "status": {"replicas": status, **chosen},
     }

@@ -1,15 +1,18 @@
 """Reads what a client has written as a real API server does, by the schemas of Kubernetes or of a
-CustomResourceDefinition: types are checked, unknown fields refused or left out, defaults filled in.
+CustomResourceDefinition: types and values are checked, unknown fields refused or left out, defaults filled in.
 
 ``schemas.json`` has what Kubernetes 1.34.0 serves at /openapi/v3, without descriptions (``ci/kubernetes.sh`` gets that
-server, and ``python tests/lab/real_kubernetes.py`` writes the file anew).
+server, and ``python tests/lab/real_kubernetes.py`` writes the file anew). ``rules.toml`` and ``rules.py`` add what a
+server does and its documents do not say.
 """
 
 from __future__ import annotations
 
 import json
+import operator
 import re
-from collections.abc import Iterable, Iterator, Mapping
+import tomllib
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from functools import cache
 from importlib.resources import files
@@ -17,29 +20,39 @@ from typing import Any
 
 from fake_kube import answers, resources
 from fake_kube.resources import Resource
+from fake_kube.store import POLICIES
+from harness.console import rules
 
 Object = dict[str, Any]
 
+META = "io.k8s.apimachinery.pkg.apis.meta.v1.ObjectMeta"
 _ABSENT = object()
-_LABEL = re.compile(r"([a-z0-9]([-a-z0-9.]*[a-z0-9])?/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$")
-_LABEL_RULE = (
-    "name part must consist of alphanumeric characters, '-', '_' or '.', and must start and end with an alphanumeric "
-    "character"
-)
-_NAMES: tuple[tuple[type, str], ...] = (
-    (bool, "boolean"),
-    (int, "integer"),
-    (float, "number"),
-    (str, "string"),
-    (list, "array"),
-    (dict, "object"),
-)
-_GO = {"boolean": "bool", "integer": "number", "array": "array", "object": "object"}
+_TYPES = {bool: "boolean", int: "integer", float: "number", str: "string", list: "array", dict: "object"}
+_GO = {"boolean": "bool", "integer": "number"}
 """How Go's reader of JSON names what it has found."""
+_DAY, _ZONE = r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d", r"(Z|[+-]\d\d:\d\d)"
+_READABLE = {
+    "byte": (r"[A-Za-z0-9+/\r\n]*={,2}\s*", "illegal base64 data"),
+    "date-time": (rf"{_DAY}(\.\d+)?{_ZONE}", 'cannot parse it as "2006-01-02T15:04:05Z07:00"'),
+    "meta.v1.MicroTime": (rf"{_DAY}\.\d{{6}}{_ZONE}", 'cannot parse it as "2006-01-02T15:04:05.000000Z07:00"'),
+}
+"""A format or type -> the strings that can be read as such, and what is said of others."""
+_LIMITS: Mapping[str, tuple[type | tuple[type, ...], Callable[[Any, Any], object], str]] = {
+    "minimum": ((int, float), operator.ge, "be greater than or equal to {}"),
+    "maximum": ((int, float), operator.le, "be less than or equal to {}"),
+    "minLength": (str, lambda text, limit: len(text) >= limit, "be at least {} chars long"),
+    "maxLength": (str, lambda text, limit: len(text) <= limit, "be at most {} chars long"),
+    "minItems": (list, lambda items, limit: len(items) >= limit, "have at least {} items"),
+    "maxItems": (list, lambda items, limit: len(items) <= limit, "have at most {} items"),
+    "pattern": (str, lambda text, pattern: _matches(pattern, text), "match '{}'"),
+}
+"""A word of a schema -> the values that it is about, whether one keeps it, and what one should do."""
+_NAMES = {"Namespace": "label", "Service": "label", "Event": "segment", "APIService": "segment", "IPAddress": "segment"}
+"""The form of the names of a kind, if it is not that of a subdomain."""
 
 
 @cache
-def _recorded() -> Mapping[str, Mapping[str, Any]]:
+def recorded() -> Mapping[str, Mapping[str, Any]]:
     found: Mapping[str, Mapping[str, Any]] = json.loads(
         files(__package__).joinpath("schemas.json").read_text(encoding="utf-8")
     )
@@ -47,11 +60,24 @@ def _recorded() -> Mapping[str, Mapping[str, Any]]:
 
 
 @cache
+def _added() -> Object:
+    return tomllib.loads(files(__package__).joinpath("rules.toml").read_text(encoding="utf-8"))
+
+
+@cache
+def _type(name: str) -> Object:
+    """With the rules for its fields, and its short ``name``."""
+    schema, short = recorded()["types"][name], ".".join(name.split(".")[-3:])
+    added = {key: schema["properties"][key] | more for key, more in _added().get(short, {}).items()}
+    return {**schema, "name": short, "properties": schema.get("properties", {}) | added}
+
+
+@cache
 def served() -> list[Resource]:
     """The resources of a real server."""
     known = {"scale": resources.SCALE, "status": resources.STATUS, "token": ("TokenRequest", resources.CREATE)}
     found = []
-    for named, one in _recorded()["resources"].items():
+    for named, one in recorded()["resources"].items():
         group, version, kind = ["", *named.split("/")][-3:]
         parts = {name: known[name] for name in one["parts"] if name in known}
         how = tuple(one.get("shortNames", ())), one["namespaced"], tuple(one["verbs"]), parts
@@ -59,127 +85,169 @@ def served() -> list[Resource]:
     return found
 
 
+def of_real(resource: Resource) -> Object:
+    """What a real server says of that resource: its ``verbs`` and ``parts``; {} if it has none such."""
+    return dict(recorded()["resources"].get(f"{resource.api}/{resource.kind}", {}))
+
+
 def first_objects() -> Iterable[Object]:
     """The roles, bindings and priority classes of a new cluster that manifests refer to."""
-    return _recorded()["objects"].values()
+    return recorded()["objects"].values()
 
 
 def read(
-    resource: Resource, item: Object, *, strict: bool, patched: bool = False, definition: Object | None = None
+    resource: Resource,
+    item: Object,
+    old: Object | None = None,
+    *,
+    version: Object | None = None,
+    unknown: Callable[[str], None] | None = None,
+    patched: bool = False,
 ) -> Object:
-    """``item`` as the server keeps it; ``patched``: a client has sent a patch, and not the whole object. ``definition``
-    is the CustomResourceDefinition of its kind, if it has one.
+    """``item`` as the server keeps it; what is the same in ``old`` is not looked at. ``version`` is that of the
+    CustomResourceDefinition of its kind, if it has one. ``patched``: a client has sent a patch, not the whole object.
 
-    Raises :class:`fake_kube.answers.Refusal` for wrong types and missing fields; if ``strict``, for unknown ones, too.
+    ``unknown`` is told of each unknown field; without it they are refused. Raises :class:`fake_kube.answers.Refusal`.
     """
-    if definition is not None:
-        version = next(one for one in definition["spec"]["versions"] if one["name"] == resource.version)
-        schema = (version.get("schema") or {}).get("openAPIV3Schema") or {}
-        reader = _Reader(defined=True)
-        known = {key: part for key, part in item.items() if key in ("apiVersion", "kind", "metadata")}
-        parts = schema.get("properties") or {}
-        if schema.get("x-kubernetes-preserve-unknown-fields") or not parts:
-            return item
-        rest = {key: part for key, part in item.items() if key not in known}
-        new = {**known, **reader.fields({**schema, "properties": parts}, rest, "")}
+    reader = _Reader(defined=version is not None)
+    if version is None:
+        schema = {"$ref": recorded()["kinds"][f"{resource.api}/{resource.kind}"]}
     else:
-        name = _recorded()["kinds"].get(f"{resource.api}/{resource.kind}")
-        if name is None:
-            return item
-        reader = _Reader()
-        new = reader.value({"$ref": name}, item, "")
-    why = f"json: cannot unmarshal {reader.misread[0]}" if reader.misread else ""
-    if strict and reader.unknown:
-        why = why or f'strict decoding error: unknown field "{reader.unknown[0]}"'
+        schema = {"type": "object", **version["schema"]["openAPIV3Schema"], "x-kubernetes-embedded-resource": True}
+    new: Object = reader.value(schema, item, "", old)
+    said = [f'unknown field "{place}"' for place in reader.unknown]
+    why = next(iter(reader.misread), f"strict decoding error: {', '.join(said)}" if said and unknown is None else "")
     if why and patched:
-        raise answers.invalid(resource, "", f"patch: Invalid value: {why}")
+        raise answers.invalid(Resource("", ""), "", f"patch: Invalid value: {why}")
     if why:
         handled = f'{resource.kind} in version "{resource.version}" cannot be handled as a {resource.kind}'
         raise answers.bad(f"{handled}: {why}")
-    labels = (item.get("metadata") or {}).get("labels") or {}
-    wrong = [f'metadata.labels: Invalid value: "{key}": {_LABEL_RULE}' for key in labels if not _LABEL.match(key)]
-    if resource is resources.DEFINITIONS:
-        wrong += _of_definition(new)
-    if wrong := [*reader.wrong, *wrong]:
-        raise answers.invalid(resource, (item.get("metadata") or {}).get("name", ""), wrong[0])
+    meta = new.get("metadata", {})
+    name = meta.get("name", "")
+    form = "segment" if resource.group.startswith("rbac.") else _NAMES.get(resource.kind, "subdomain")
+    if old is None and name and (why := rules.misshapen(form, name)):
+        reader.wrong.insert(0, f"metadata.name: {why}")
+    for number, one in enumerate(meta.get("finalizers", ()) if version is None else ()):
+        if "/" not in one and one not in ("kubernetes", *POLICIES.values()):
+            why = "name is neither a standard finalizer name nor is it fully qualified"
+            reader.wrong.append(f'metadata.finalizers[{number}]: Invalid value: "{one}": {why}')
+    if reader.wrong:
+        raise answers.invalid(resource, name, *reader.wrong)
+    if unknown is not None:
+        for one in said:
+            unknown(one)
     return new
-
-
-def _of_definition(item: Object) -> Iterator[str]:
-    """What is wrong with a CustomResourceDefinition beside types (apiextensions, pkg/apis/apiextensions/validation)."""
-    spec = item.get("spec") or {}
-    if item["metadata"].get("name") != f"{spec.get('names', {}).get('plural')}.{spec.get('group')}":
-        yield 'metadata.name: Invalid value: must be spec.names.plural+"."+spec.group'
-    for number, version in enumerate(spec.get("versions") or ()):
-        if not (version.get("schema") or {}).get("openAPIV3Schema"):
-            yield f"spec.versions[{number}].schema.openAPIV3Schema: Required value"
 
 
 @dataclass
 class _Reader:
-    """``defined``: by a definition of a user: values are checked, too (apiextensions, pkg/apiserver/validation)."""
+    """``defined``: by a definition of a user (apiextensions, pkg/apiserver/validation), and not by Go's types."""
 
     defined: bool = False
     unknown: list[str] = field(default_factory=list)
     misread: list[str] = field(default_factory=list)
     wrong: list[str] = field(default_factory=list)
 
-    def value(self, schema: Mapping[str, Any], value: Any, at: str) -> Any:
-        if "$ref" in schema:
-            schema = _recorded()["types"][schema["$ref"]]
-        types = schema.get("types") or ([schema["type"]] if "type" in schema else [])
-        if schema.get("x-kubernetes-int-or-string"):
-            types = ["integer", "string"]
-        name = next(name for kind, name in _NAMES if isinstance(value, kind))
-        if types and name not in types and not (name == "integer" and "number" in types):
-            if self.defined:
-                self.wrong.append(f'{at}: Invalid value: "{name}": {at} in body must be of type {types[0]}: "{name}"')
-            else:
-                self.misread.append(f"{_GO.get(name, name)} into Go struct field {at} of type {types[0]}")
+    def value(self, schema: Object, value: Any, at: str, old: Any) -> Any:
+        if value == old and type(value) is type(old):
             return value
+        if "$ref" in schema:
+            schema = _type(schema["$ref"]) | schema
+        is_go = "name" in schema or not self.defined
+        types = [one["type"] for one in (schema, *schema.get("oneOf", ())) if "type" in one]
+        types = ["integer", "string"] if schema.get("x-kubernetes-int-or-string") else types
+        found = _TYPES.get(type(value), "null")
+        if types and found not in types and not (found == "integer" and "number" in types):
+            if is_go:
+                said = f"{_GO.get(found, found)} into Go struct field {at} of type {types[0]}"
+                self.misread.append(f"json: cannot unmarshal {said}")
+            else:
+                self.wrong.append(f'{at}: Invalid value: "{found}": {at} in body must be of type {types[0]}: "{found}"')
+            return value
+        if is_go:
+            value = self._parsed(schema, value, at)
+        if not is_go or not at.startswith("status"):  # whose fields are mostly not checked
+            self.wrong += [f"{at}: {why}" for why in self._complaints(schema, value, at)]
         if isinstance(value, dict):
-            return self.fields(schema, value, at)
+            return self._object(schema, value, at, old if isinstance(old, dict) else {})
         if isinstance(value, list) and "items" in schema:
-            return [self.value(schema["items"], one, f"{at}[{number}]") for number, one in enumerate(value)]
-        if self.defined:
-            self.wrong += [f"{at}: {why}" for why in _complaints(schema, value, at)]
+            before = dict(enumerate(old if isinstance(old, list) else ()))
+            value = [
+                self.value(schema["items"], one, f"{at}[{n}]", before.get(n, _ABSENT)) for n, one in enumerate(value)
+            ]
+            keys = [one.get(schema["unique"]) for one in value] if "unique" in schema and not self.misread else []
+            twice = (n for n, key in enumerate(keys) if key and key in keys[:n])
+            self.wrong += [f'{at}[{n}].{schema["unique"]}: Duplicate value: "{keys[n]}"' for n in twice]
         return value
 
-    def fields(self, schema: Mapping[str, Any], value: Object, at: str) -> Object:
-        known, others = schema.get("properties") or {}, schema.get("additionalProperties")
-        if not known and not isinstance(others, dict):
+    def _parsed(self, schema: Object, value: Any, at: str) -> Any:
+        """A value of one of Go's types that are written as strings."""
+        pattern, why = _READABLE.get(schema.get("name", "")) or _READABLE.get(schema.get("format", ""), ("", ""))
+        if pattern and not re.fullmatch(pattern, value):
+            self.misread.append(f"{at}: {why}")
+        try:
+            return rules.canonical(value) if schema.get("name") == "api.resource.Quantity" else value
+        except ValueError as error:
+            self.misread.append(str(error))
             return value
+
+    def _object(self, schema: Object, value: Object, at: str, old: Object) -> Object:
+        known, others = schema.get("properties") or {}, schema.get("additionalProperties")
+        if schema.get("x-kubernetes-embedded-resource"):
+            known = known | {"apiVersion": {}, "kind": {}, "metadata": {"$ref": META}}
+        is_open = schema.get("x-kubernetes-preserve-unknown-fields") or ("name" in schema and not known)
+        is_open = is_open or others is True or not (schema or known)
+        was_defined, self.defined = self.defined, self.defined and "name" not in schema
         found: Object = {}
+        begins, complaints = f"{at}." if at else "", len(self.wrong)
         for key, part in value.items():
-            place = f"{at}.{key}" if at else key
-            if part is None:
-                continue  # as if it was not written
-            if key in known:
-                found[key] = self.value(known[key], part, place)
-            elif isinstance(others, dict):
-                found[key] = self.value(others, part, place)
-            elif others or schema.get("x-kubernetes-preserve-unknown-fields"):
-                found[key] = part
-            else:
-                self.unknown.append(place)
+            one = known.get(key, others if isinstance(others, dict) else {} if is_open else None)
+            if one is None:
+                self.unknown.append(begins + key)
+            elif part is None and (one.get("nullable") or not one):
+                found[key] = None
+            elif part is not None and (self.defined or key not in known or not _is_left_out(one, part)):
+                found[key] = self.value(one, part, begins + key, old.get(key, _ABSENT))
         for key, one in known.items():
-            if key not in found and (default := one.get("default", _ABSENT)) is not _ABSENT:
-                found[key] = self.value(one, default, f"{at}.{key}" if at else key)
-        missing = (key for key in schema.get("required") or () if key not in found)
-        self.wrong += [f"{at}.{key}: Required value" if at else f"{key}: Required value" for key in missing]
+            if key not in found and "default" in one:
+                found[key] = self.value(one, one["default"], begins + key, old.get(key, _ABSENT))
+            is_needed = one.get("needed") or key in schema.get("required", ())
+            if is_needed and (key not in found or (found[key] == "" and not self.defined)):
+                if (key in old or not old) and (self.defined or not at.startswith("status")):
+                    self.wrong.append(f"{begins}{key}: Required value")
+            elif one.get("fixed") and key in old and found.get(key) != old[key]:
+                self.wrong.append(f"{begins}{key}: Invalid value: {rules.shown(found.get(key))}: field is immutable")
+        self.defined = was_defined
+        if schema.get("name") in rules.TYPES and not self.misread and len(self.wrong) == complaints:
+            self.wrong += [begins + why for why in rules.TYPES[schema["name"]](found, old)]
         return found
 
+    def _complaints(self, schema: Object, value: Any, at: str) -> Iterator[str]:
+        """What is wrong with a value of the right type."""
+        if "enum" in schema and value not in schema["enum"]:
+            known = ", ".join(map(json.dumps, schema["enum"]))
+            yield f"Unsupported value: {rules.shown(value)}: supported values: {known}"
+        for word in _LIMITS.keys() & schema.keys():
+            kind, keeps, should = _LIMITS[word]
+            if isinstance(value, kind) and not keeps(value, schema[word]):
+                who = f"{at} in body should" if self.defined else "must"
+                yield f"Invalid value: {rules.shown(value)}: {who} {should.format(schema[word])}"
+        texts = [(schema["text"], value)] if "text" in schema and value != "" else []
+        if "keys" in schema:
+            texts += [(schema["keys"], key) for key in value]
+            texts += [(schema["values"], one) for one in value.values() if "values" in schema and isinstance(one, str)]
+        yield from filter(None, (rules.misshapen(form, text) for form, text in texts))
 
-def _complaints(schema: Mapping[str, Any], value: Any, at: str) -> Iterable[str]:
-    """What is wrong with a value of the right type."""
-    shown = json.dumps(value)
-    if "enum" in schema and value not in schema["enum"]:
-        yield f"Unsupported value: {shown}: supported values: {', '.join(map(json.dumps, schema['enum']))}"
-    if "minimum" in schema and value < schema["minimum"]:
-        yield f"Invalid value: {shown}: {at} in body should be greater than or equal to {schema['minimum']}"
-    if "maximum" in schema and value > schema["maximum"]:
-        yield f"Invalid value: {shown}: {at} in body should be less than or equal to {schema['maximum']}"
-    if len(str(value)) < schema.get("minLength", 0):
-        yield f"Invalid value: {shown}: {at} in body should be at least {schema['minLength']} chars long"
-    if "pattern" in schema and re.search(schema["pattern"], str(value)) is None:
-        yield f"Invalid value: {shown}: {at} in body should match '{schema['pattern']}'"
+
+def _is_left_out(schema: Object, value: Any) -> bool:
+    """Whether Go takes the value of a field for none."""
+    if value == "":
+        return "enum" in schema or "default" in schema
+    return not value and ("items" in schema or "additionalProperties" in schema) and isinstance(value, list | dict)
+
+
+def _matches(pattern: str, text: str) -> bool:
+    try:
+        return re.search(pattern, text) is not None
+    except re.error:  # Go has classes that Python lacks
+        return True

@@ -6,8 +6,10 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any, NamedTuple
 
+from fake_kube import selectors
 from harness.cluster.kube_objects import moment
 from harness.cluster.kube_objects import reason as pod_reason
+from harness.console.quick import jsonpath
 
 Object = dict[str, Any]
 NONE = "<none>"
@@ -105,9 +107,9 @@ def _restarts(one: Object, now: float) -> object:
 
 
 def _node_status(one: Object, _now: float) -> object:
-    ready = next((c["status"] for c in one["status"]["conditions"] if c["type"] == "Ready"), "Unknown")
+    ready = next((c["status"] for c in one["status"].get("conditions", ()) if c["type"] == "Ready"), None)
     closed = one["spec"].get("unschedulable")
-    return ("Ready" if ready == "True" else "NotReady") + (",SchedulingDisabled" if closed else "")
+    return {"True": "Ready", None: "Unknown"}.get(ready, "NotReady") + (",SchedulingDisabled" if closed else "")
 
 
 def _roles(one: Object, _now: float) -> object:
@@ -116,7 +118,7 @@ def _roles(one: Object, _now: float) -> object:
 
 
 def _internal(one: Object, _now: float) -> object:
-    return next((a["address"] for a in one["status"]["addresses"] if a["type"] == "InternalIP"), NONE)
+    return next((a["address"] for a in one["status"].get("addresses", ()) if a["type"] == "InternalIP"), NONE)
 
 
 # -- workloads --------------------------------------------------------------------------------------------------------
@@ -134,7 +136,7 @@ def _containers(field: str) -> Callable[[Object, float], object]:
 
 
 def _selector(one: Object, _now: float) -> object:
-    return _pairs(one["spec"]["selector"].get("matchLabels"))
+    return selectors.written(one["spec"]["selector"])
 
 
 def _node_selector(one: Object, _now: float) -> object:
@@ -160,7 +162,8 @@ def _about(one: Object, _now: float) -> object:
 
 
 def _ports(one: Object, _now: float) -> object:
-    return ",".join(f"{port['port']}/{port.get('protocol', 'TCP')}" for port in one["spec"].get("ports") or []) or NONE
+    forms = ((port, "{port}:{nodePort}" if "nodePort" in port else "{port}") for port in one["spec"].get("ports", ()))
+    return ",".join(f"{form}/{{protocol}}".format(**port) for port, form in forms) or NONE
 
 
 def _ends(one: Object, _now: float) -> object:
@@ -169,7 +172,12 @@ def _ends(one: Object, _now: float) -> object:
 
 def _old_ends(one: Object, _now: float) -> object:
     parts = one.get("subsets") or []
-    found = [f"{a['ip']}:{port['port']}" for part in parts for a in part["addresses"] for port in part["ports"]]
+    found = [
+        f"{a['ip']}:{port['port']}"
+        for part in parts
+        for a in part.get("addresses", ())
+        for port in part.get("ports", ())
+    ]
     return ",".join(found) or NONE
 
 
@@ -177,7 +185,28 @@ def _count(field: str) -> Callable[[Object, float], object]:
     return lambda one, _now: len(one.get(field) or {})
 
 
+def _path(name: str, path: str, otherwise: str = "", *, wide: bool = False, is_date: bool = False) -> Column:
+    """A column with what kubectl's jsonpath finds."""
+
+    def cell(one: Object, now: float) -> object:
+        try:
+            found = jsonpath.find(path, one)
+        except (LookupError, TypeError):
+            found = ""
+        return _since(found, now) if found and is_date else found or otherwise
+
+    return Column(name, cell, wide)
+
+
 NAME, AGE = Column("Name", _name), Column("Age", _age)
+BINDING = (
+    NAME,
+    _path("Role", "{.roleRef.kind}/{.roleRef.name}"),
+    AGE,
+    _path("Users", "{.subjects[?(@.kind=='User')].name}", wide=True),
+    _path("Groups", "{.subjects[?(@.kind=='Group')].name}", wide=True),
+    _path("ServiceAccounts", "{range .subjects[?(@.kind=='ServiceAccount')]}{.namespace}/{.name} {end}", wide=True),
+)
 COLUMNS: Mapping[str, Sequence[Column]] = {
     "Pod": (
         NAME,
@@ -195,7 +224,7 @@ COLUMNS: Mapping[str, Sequence[Column]] = {
         Column("Status", _node_status),
         Column("Roles", _roles),
         AGE,
-        Column("Version", _at("status", "nodeInfo", "kubeletVersion")),
+        Column("Version", _at("status", "nodeInfo", "kubeletVersion", otherwise="")),
         Column("Internal-IP", _internal, True),
         Column("External-IP", lambda _one, _now: NONE, True),
         Column("OS-Image", _at("status", "nodeInfo", "osImage"), True),
@@ -257,6 +286,35 @@ COLUMNS: Mapping[str, Sequence[Column]] = {
     "ConfigMap": (NAME, Column("Data", _count("data")), AGE),
     "Secret": (NAME, Column("Type", _at("type", otherwise="Opaque")), Column("Data", _count("data")), AGE),
     "Lease": (NAME, Column("Holder", _at("spec", "holderIdentity", otherwise="")), AGE),
+    **dict.fromkeys(("RoleBinding", "ClusterRoleBinding"), BINDING),
+    **dict.fromkeys(
+        ("Role", "ClusterRole", "CustomResourceDefinition"),
+        (NAME, _path("Created At", "{.metadata.creationTimestamp}")),
+    ),
+    "ServiceAccount": (NAME, Column("Secrets", _count("secrets")), AGE),
+    "StatefulSet": (NAME, Column("Ready", _of_replicas), AGE, *IMAGES[:2]),
+    "CronJob": (
+        NAME,
+        _path("Schedule", "{.spec.schedule}"),
+        _path("Timezone", "{.spec.timeZone}", NONE),
+        Column("Suspend", lambda one, _now: str(one["spec"]["suspend"])),
+        Column("Active", lambda one, _now: len(one["status"].get("active", ()))),
+        _path("Last Schedule", "{.status.lastScheduleTime}", NONE, is_date=True),
+        AGE,
+    ),
+    "ComponentStatus": (
+        NAME,
+        _path("Status", "{.conditions[0].type}"),
+        _path("Message", "{.conditions[0].message}"),
+        _path("Error", ""),
+    ),
+    "PodDisruptionBudget": (
+        NAME,
+        _path("Min Available", "{.spec.minAvailable}", "N/A"),
+        _path("Max Unavailable", "{.spec.maxUnavailable}", "N/A"),
+        _path("Allowed Disruptions", "{.status.disruptionsAllowed}"),
+        AGE,
+    ),
     "ControllerRevision": (
         NAME,
         Column(
@@ -271,19 +329,30 @@ COLUMNS: Mapping[str, Sequence[Column]] = {
 }
 
 
-def table(kind: str, objects: Sequence[Object], now: float, *, version: str, whole: bool) -> Object:
+def columns(kind: str, version: Object | None = None) -> Sequence[Column]:
+    """``version``: of the CustomResourceDefinition of that kind."""
+    own = [
+        _path(one["name"], f"{{{one['jsonPath']}}}", wide=one.get("priority", 0) > 0, is_date=one["type"] == "date")
+        for one in (version or {}).get("additionalPrinterColumns", ())
+    ]
+    return (NAME, *own) if own else COLUMNS.get(kind, (NAME, AGE))
+
+
+def metadata(item: Object) -> Object:
+    return {"kind": "PartialObjectMetadata", "apiVersion": "meta.k8s.io/v1", "metadata": item["metadata"]}
+
+
+def table(columns: Sequence[Column], objects: Sequence[Object], now: float, *, version: str, whole: bool) -> Object:
     """A Table of ``objects``; with ``whole`` each row has all of its object, not only its metadata. ``now``: seconds
     since 1970."""
-    columns = COLUMNS.get(kind, (NAME, AGE))
     described = [
         {"name": one.name, "type": "string", "format": "name" if one.name == "Name" else "", "priority": int(one.wide)}
         for one in columns
     ]
-    rows = []
-    for one in objects:
-        part = {"kind": "PartialObjectMetadata", "apiVersion": "meta.k8s.io/v1", "metadata": one["metadata"]}
-        cells = [column.cell(one, now) for column in columns]
-        rows.append({"cells": cells, "object": one if whole else part})
+    rows = [
+        {"cells": [column.cell(one, now) for column in columns], "object": one if whole else metadata(one)}
+        for one in objects
+    ]
     return {
         "kind": "Table",
         "apiVersion": "meta.k8s.io/v1",

@@ -62,7 +62,7 @@ class Times:
         """Somebody asks for something."""
         self.advance()
 
-    async def turn(self, _what: str) -> None:
+    async def turn(self, _what: str, *, takes_time: bool = True) -> None:
         """Wait until a request may be answered."""
         self.begin_request()
 

@@ -89,13 +89,16 @@ class DrivenTimes(Times):
         self._requests += 1
         self._pass(REQUEST * max(1, self.repeated // OFTEN) ** 2)
 
-    async def turn(self, what: str) -> None:
+    async def turn(self, what: str, *, takes_time: bool = True) -> None:
         if self.in_turn:
             mine: asyncio.Future[None] = asyncio.get_running_loop().create_future()
             self._requests += 1
             heapq.heappush(self._waiting, (what, self._requests, mine))
             await mine
-        self.begin_request()
+        if takes_time:
+            self.begin_request()
+        else:
+            self._requests += 1
 
     async def sleep(self, seconds: float, *, limit: bool = False) -> None:
         done: asyncio.Future[None] = asyncio.get_running_loop().create_future()

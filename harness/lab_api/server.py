@@ -25,16 +25,17 @@ from aiohttp import web
 
 from fake_kube import answers, resources
 from fake_kube.answers import Refusal
+from harness.console import schemas
 from harness.console.backends import times_of
 from harness.console.cluster import LabCluster
 from harness.console.containers import SHELLS_OF_NODES, Containers, NotRunning
 from harness.console.objects import Objects
 from harness.console.quick.kubectl import Answer, Hooks, QuickKubectl
 from harness.console.quick.words import Unsure
-from harness.console.requests import Asked, Requests, Target, Wanted, target
+from harness.console.requests import APPLY, Asked, Requests, Target, Wanted, decoded, target
 from harness.console.times import TICK, Times
 from harness.errors import OvnswapError
-from harness.lab_api import discovery, protobuf
+from harness.lab_api import discovery, openapi, protobuf
 from harness.lab_api.access import Access, Act, User
 from harness.lab_api.channels import PROTOCOLS, Channels, talk
 from harness.lab_api.folders import HOST
@@ -48,6 +49,8 @@ NAME = "ovnswap-lab"
 """Of the cluster and of its only user, in the kubeconfig."""
 
 VERBS = {"GET": "get", "POST": "create", "PUT": "update", "PATCH": "patch", "DELETE": "delete"}
+MADE_BY_PUT = (resources.ENDPOINTS, resources.EVENTS, resources.LEASES, resources.SERVICES)
+"""A PUT makes such an object if it is not there."""
 SHELLS = (["sh"], ["bash"], ["/bin/sh"], ["/bin/bash"])
 
 
@@ -72,7 +75,7 @@ class ApiServer:
         self.before_change: Callable[[Asked], None] = lambda _asked: None
         self.after_change: Callable[[Asked], None] = lambda _asked: None
         with cluster.guard():
-            self.objects = Objects(cluster, self.times)
+            self.objects = Objects(cluster, self.times, self._authority.cert_pem.bytes().decode())
             """All that it has; only to be looked at between two requests."""
         self._containers = Containers(cluster, self.times, lambda: self.call)
         self.unknown = self._containers.unknown
@@ -274,7 +277,8 @@ class ApiServer:
             said = request.headers
             other = said.get("Impersonate-User", ""), said.getall("Impersonate-Group", [])
             request[_USER] = self.access.user(said.get("Authorization", ""), *other)
-            await self.times.turn(f"{request.method} {request.path_qs}")
+            is_group = re.fullmatch("/apis/[^/]+/[^/]+", request.path)  # clients ask for all groups at once
+            await self.times.turn(f"{request.method} {request.path_qs}", takes_time=not is_group)
             answer = await handler(request)
             self._carried_out(request)
             if self.times.in_turn and not answer.prepared:
@@ -299,10 +303,8 @@ class ApiServer:
             self.after_change(asked)
 
     def _note_unknown(self, request: web.Request) -> None:
-        command = request.headers.get("Kubectl-Command", "")
-        if not request.path.startswith("/openapi/"):  # of which kubectl asks for an old form, too
-            asked = f"{request.method} {request.path}"
-            self._containers.note(f"{command}: {asked}" if command else asked)
+        command, asked = request.headers.get("Kubectl-Command", ""), f"{request.method} {request.path}"
+        self._containers.note(f"{command}: {asked}" if command else asked)
 
     async def _answer(self, request: web.Request) -> web.StreamResponse:
         words = [word for word in request.path.split("/") if word]
@@ -314,15 +316,24 @@ class ApiServer:
         if words[:1] == ["lab"] and len(words) == 2 and words[1] in self.own:
             question = partial(self.own[words[1]], await _body(request))
             return web.json_response(await self.times.ask(question))
+        accept = request.headers.get("Accept", "")
+        if words == ["openapi", "v2"] and "protobuf" in accept:
+            return web.Response(body=openapi.packed(openapi.version_2(self.objects)))
         told = self._told(words)
         if told is not None:
             return web.json_response(told)
         if not is_object:
-            raise Refusal(404, "NotFound", "the server could not find the requested resource")
-        about = target(request.path, self.objects.resources)
+            self._note_unknown(request)
+            return web.Response(status=404, text="404 page not found\n")
+        if accept and not re.search(r"json|protobuf|\*/\*|application/\*", accept):
+            raise Refusal(406, "NotAcceptable", "this lab answers in application/json only")
+        path, watches = re.subn(r"^(/api/[^/]+|/apis/[^/]+/[^/]+)/watch/", r"\1/", request.path)
+        about = target(path, self.objects.resources)
         self.objects.refresh([about.resource])
         agent = request.headers.get("User-Agent", "").partition("/")[0]
-        wanted = Wanted.of(request.query, request.headers.get("Accept", ""), agent)
+        wanted = Wanted.of({**request.query, **({"watch": "1"} if watches else {})}, accept, agent)
+        if unknown := self._requests.unknown_field(about.resource, request.query):
+            raise answers.bad(f"field label not supported: {unknown}")
         wanted = replace(
             wanted, admit=partial(self.access.check_grant, request[_USER], about.resource, about.namespace)
         )
@@ -346,9 +357,9 @@ class ApiServer:
         known = self.objects.resources
         match words:
             case ["version"]:
-                release = f"v{major}.{minor}.0"
-                built = {"gitVersion": release, "gitCommit": "simulated", "platform": "linux/amd64"}
-                return {"major": str(major), "minor": str(minor), **built}
+                built = {"gitVersion": f"v{major}.{minor}.0", "gitCommit": "simulated", "gitTreeState": "clean"}
+                built |= {"buildDate": "2026-01-01T00:00:00Z", "goVersion": "none", "compiler": "none"}
+                return {"major": str(major), "minor": str(minor), **built, "platform": "linux/amd64"}
             case ["api"]:
                 return discovery.core_versions()
             case ["apis"]:
@@ -356,14 +367,16 @@ class ApiServer:
             case ["api", version]:
                 return discovery.listed(known, "", version)
             case ["apis", group]:
-                named = next((one for one in resources.groups(known) if one[0] == group), None)
-                return discovery.group(*named) | {"kind": "APIGroup", "apiVersion": "v1"} if named else None
+                named = [one for one in discovery.groups(known)["groups"] if one["name"] == group]
+                return {"kind": "APIGroup", "apiVersion": "v1", **named[0]} if named else None
             case ["apis", group, version]:
                 return discovery.listed(known, group, version)
+            case ["openapi", "v2"]:
+                return openapi.version_2(self.objects)
             case ["openapi", "v3"]:
-                return discovery.schemas(known)
+                return openapi.index(self.objects)
             case ["openapi", "v3", *path]:
-                return discovery.schema(known, "/".join(path))
+                return openapi.version_3(self.objects, "/".join(["", *path]))
         return None
 
     async def _plain(self, request: web.Request, about: Target, wanted: Wanted) -> web.Response:
@@ -380,22 +393,32 @@ class ApiServer:
                 return web.json_response(self._requests.listed(about, wanted))
             found = self.objects.get(resource, about.namespace, about.name)
             return web.json_response(self._requests.one(resource, found, wanted))
-        allowed = resource.parts[about.part][1] if about.part else resource.verbs
-        if VERBS.get(method) not in allowed:
+        verb = VERBS.get(method) if about.name or method != "DELETE" else "deletecollection"
+        is_placed = bool(about.namespace) is resource.namespaced
+        is_placed &= method == "DELETE" or (method == "POST" and not about.part) is not bool(about.name)
+        if not is_placed or verb not in (resource.parts[about.part][1] if about.part else resource.verbs):
+            if is_placed and not about.part and verb in schemas.of_real(resource).get("verbs", ()):
+                raise answers.not_allowed(f"to {verb} {resource.name}")
             raise Refusal(405, "MethodNotAllowed", "the server does not allow this method on the requested resource")
         self._note(request, f"{method} {request.path}")
         code, answer = await self._changed(request, about, wanted)
-        return web.json_response(answer, status=code)
+        warnings = [("Warning", f"299 - {json.dumps(text)}") for text in wanted.warnings]
+        return web.json_response(answer, status=code, headers=warnings)
 
     async def _changed(self, request: web.Request, about: Target, wanted: Wanted) -> tuple[int, Object]:
         """(HTTP code, the object) of a request that changes something."""
+        text = await request.read()
+        may_create = request.content_type == APPLY or (request.method == "PUT" and about.resource in MADE_BY_PUT)
+        creates = may_create and not about.part and not self._requests.exists(about)
+        if creates:
+            self.access.check(request[_USER], _act(request, about, wanted)._replace(verb="create"))
         if request.method == "PATCH":
-            return 200, self._requests.patch(about, request.content_type, await request.read(), wanted)
+            return 200 + creates, self._requests.patch(about, request.content_type, text, wanted)
         body = await _body(request)
+        if not isinstance(body, dict):
+            raise answers.bad(f"the object provided is unrecognized (must be of type {about.resource.kind})")
         if about.part == "eviction":
-            self.cluster.kube.evict(about.namespace, about.name, dry=wanted.dry)
-            self.objects.refresh()
-            return 201, {"kind": "Status", "apiVersion": "v1", "metadata": {}, "status": "Success", "code": 201}
+            return 201, self._requests.delete(about, body, wanted)
         if about.part == "token":
             meta = self.objects.get(about.resource, about.namespace, about.name)["metadata"]
             status = {"token": self.access.token_for(about.namespace, about.name, meta["uid"])}
@@ -403,7 +426,7 @@ class ApiServer:
             return 201, {"kind": "TokenRequest", "apiVersion": "authentication.k8s.io/v1", **body, "status": status}
         if about.part == "scale":
             return 200, self._requests.scale(about, lambda _old: body, wanted)
-        if request.method == "POST":
+        if request.method == "POST" or creates:
             return 201, self._requests.create(about, body, wanted)
         if request.method == "PUT":
             return 200, self._requests.replace(about, body, wanted)
@@ -520,15 +543,19 @@ _LOOKS = re.compile(
 
 
 async def _body(request: web.Request) -> Any:
-    """JSON, or what clients in Go send."""
+    """JSON, YAML, or what clients in Go send."""
     text = await request.read()
     if text.startswith(protobuf.MAGIC):
         try:
             return protobuf.read(text)
         except (ValueError, TypeError, AttributeError, OverflowError) as error:
             raise Refusal(415, "UnsupportedMediaType", f"this lab can't read {error}: send JSON") from None
+    if text and not re.search("json|yaml|octet-stream", request.content_type):  # the last: no type was named
+        raise Refusal(
+            415, "UnsupportedMediaType", "the body of the request was in an unknown format: send JSON or YAML"
+        )
     try:
-        return json.loads(text) if text else {}
+        return {} if text in (b"", b"null") else decoded(text)
     except ValueError as error:
         raise answers.bad(f"the body of the request can't be read: {error}") from None
 

@@ -76,7 +76,7 @@ GROUPS: Mapping[str, tuple[Line, ...]] = {
         ),
         Line(f'{N} patch deploy ovn-central -p \'{{"spec":{{"replicas":-1}}}}\'', "spec.replicas: Invalid value", 1),
         Line(f"EDITOR='sed -i /replicas:/s/3/2/' {N} edit deploy kube-ovn-controller", "edited"),
-        Line(f"{N} get cm -o json | kubectl apply -f -", "error: no objects passed to apply", 1),
+        Line(f"{N} get secret -o json | kubectl apply -f -", "error: no objects passed to apply", 1),
         Line(
             "kubectl create cm notes --dry-run=client -o yaml | grep -v Time >notes.yaml; kubectl apply -f notes.yaml",
             "configmap/notes created",
@@ -102,7 +102,7 @@ GROUPS: Mapping[str, tuple[Line, ...]] = {
         Line(f"{N} delete pod -l app=kube-ovn-controller --wait=false", "deleted"),
         Line("kubectl run helper --image=busybox", "pod/helper created"),
         Line("kubectl delete pod helper --force --grace-period=0", "force deleted"),
-        Line(f"{N} port-forward deploy/ovn-central 6641", "the server could not find the requested resource", 1),
+        Line(f"{N} port-forward deploy/ovn-central 6641", "pods/portforward: this lab does not have that", 1),
     ),
     "exec": (
         Line(f"{N} exec {ONE} -- ovn-appctl {NB} cluster/status OVN_Northbound", "Status: cluster member"),

@@ -19,6 +19,7 @@ from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from typing import Any
 
+import pytest
 import trustme
 
 ROOT = Path(__file__).parents[2]
@@ -27,17 +28,14 @@ PLACE = Path(
     os.environ.get("OVNSWAP_KUBERNETES")
     or Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache", "ovnswap", "kubernetes")
 )
-MISSING = f"no Kubernetes control plane is in {PLACE}: ci/kubernetes.sh"
 SLOW = 120.0
 """Seconds that a busy machine may need until the server is ready."""
 
 
-def is_here() -> bool:
-    return all((PLACE / "bin" / name).exists() for name in ("etcd", "kube-apiserver", "kube-controller-manager"))
-
-
-def get() -> None:
-    subprocess.run([ROOT / "ci" / "kubernetes.sh"], check=True, timeout=600)
+needed = pytest.mark.skipif(
+    not (PLACE / "bin" / "etcd").exists() and os.environ.get("OVN_KUBERNETES") != "1",
+    reason=f"Kubernetes' programs are not in {PLACE}: ci/kubernetes.sh",
+)
 
 
 def _free_ports(count: int) -> list[int]:
@@ -147,7 +145,14 @@ def _wait(found: Server, server: subprocess.Popen[bytes], log: Path) -> None:
 # -- schemas ----------------------------------------------------------------------------------------------------------
 
 
-_BOUND = ("cluster-admin", "system:basic-user", "system:discovery", "system:public-info-viewer")
+_KEPT = ("enum", "format", "oneOf", "required", "type", "x-kubernetes-patch-merge-key", "x-kubernetes-patch-strategy")
+_BOUND = (
+    "cluster-admin",
+    "system:basic-user",
+    "system:discovery",
+    "system:public-info-viewer",
+    "system:service-account-issuer-discovery",
+)
 _USUAL = ("admin", "edit", "view")
 FIRST = {
     ("rbac.authorization", "clusterrolebindings"): _BOUND,
@@ -161,18 +166,19 @@ FIRST = {
 """The objects of a new cluster that manifests refer to."""
 
 
-def _short(schema: dict[str, Any]) -> dict[str, Any]:
-    """Without descriptions, defaults and formats."""
+def _short(schema: dict[str, Any], *, required: bool = False) -> dict[str, Any]:
+    """Without descriptions, and without the defaults that Go leaves out when it writes an object."""
+    found = {key: part for key, part in schema.items() if key in _KEPT}
+    if schema.get("default", "") != "" and (required or schema["default"] not in (0, False)):
+        found["default"] = schema["default"]
     named = schema.get("$ref") or next((one["$ref"] for one in schema.get("allOf", ()) if "$ref" in one), None)
     if named is not None:
-        return {"$ref": named.rpartition("/")[2]}
-    if "oneOf" in schema:
-        return {"types": [one["type"] for one in schema["oneOf"]]}
-    found = {key: schema[key] for key in ("required", "type") if key in schema}
+        return {"$ref": named.rpartition("/")[2], **found}
     inner = {key: schema.get(key) for key in ("additionalProperties", "items")}
-    found |= {key: _short(one) for key, one in inner.items() if isinstance(one, dict)}
+    found |= {key: _short({**one, "default": ""}) for key, one in inner.items() if isinstance(one, dict)}
     if "properties" in schema:
-        found["properties"] = {name: _short(one) for name, one in schema["properties"].items()}
+        needed = schema.get("required", ())
+        found["properties"] = {key: _short(one, required=key in needed) for key, one in schema["properties"].items()}
     return found
 
 

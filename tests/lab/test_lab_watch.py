@@ -42,7 +42,7 @@ def test_what_was_deleted_between_the_list_and_the_watch_is_told(objects: Object
     create(objects, "deleted")
     since = objects.version
     for name in ("other", "deleted"):
-        objects.delete(MAPS.resource, MAPS.namespace, name, at_once=True)
+        objects.delete(MAPS.resource, MAPS.namespace, name)
     events = watch(objects, since, fieldSelector="metadata.name=deleted")
     assert asyncio.run(following(events)) == ("DELETED", "deleted")
 

@@ -1,14 +1,14 @@
-"""The same requests go to a real API server and to a lab: the HTTP code and the reason must be the same.
+"""The same requests go to a real API server and to a lab: HTTP code, reason and the named fields must agree.
 
 ``DIFFERENT`` has the requests that a lab answers otherwise, each with the reason. One that agrees now fails, too.
+The caches and controllers of a real server lag, so a request that only reads is repeated until the answers agree.
 """
 
 from __future__ import annotations
 
 import json
-import os
-import shutil
 import ssl
+import time
 import urllib.error
 import urllib.request
 from base64 import b64decode
@@ -21,25 +21,32 @@ import real_kubernetes
 import yaml
 from support_lab import opened
 
-MADE = "CI" in os.environ and shutil.which("micromamba") is not None
-"""Whether it is got here if it is missing."""
-needs_kubernetes = pytest.mark.skipif(not (real_kubernetes.is_here() or MADE), reason=real_kubernetes.MISSING)
+from harness.console.quick import jsonpath
+
 KINDS = {"merge": "merge-patch+json", "strategic": "strategic-merge-patch+json", "pointers": "json-patch+json"}
+KINDS["apply"] = "apply-patch+yaml"
 MAPS, DEPLOYMENTS = "/api/v1/namespaces/default/configmaps", "/apis/apps/v1/namespaces/kube-system/deployments"
 DEFINITIONS = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions"
 SWAPS = "/apis/example.com/v1/namespaces/default/swaps"
 
+APPS, CORE = "/apis/apps/v1/namespaces/default/deployments", "/api/v1/namespaces/default"
+RBAC, BUDGETS = "/apis/rbac.authorization.k8s.io/v1", "/apis/policy/v1/namespaces/default/poddisruptionbudgets"
+ROBOT = "system:serviceaccount:default:robot"
+
 
 class Asked(NamedTuple):
-    """``kind`` of a patch: see :data:`KINDS`, or ``apply``."""
+    """``kind`` of a patch: see :data:`KINDS`. ``shows``: a jsonpath of what is compared, too. ``user``: who asks."""
 
     method: str
     path: str
     body: Any = None
     kind: str = ""
+    shows: str = ""
+    user: str = ""
 
     def __str__(self) -> str:
-        return " ".join(filter(None, (self.method, self.path, self.kind, json.dumps(self.body) if self.body else "")))
+        words = self.user, self.method, self.path, self.kind, json.dumps(self.body) if self.body else ""
+        return " ".join(filter(None, words))
 
 
 def definition(**more: Any) -> dict[str, Any]:
@@ -70,6 +77,45 @@ def swap(name: str, **spec: Any) -> dict[str, Any]:
     return {"apiVersion": "example.com/v1", "kind": "Swap", "metadata": {"name": name}, "spec": spec}
 
 
+def named(name: str, *owners: tuple[str, str], **more: Any) -> dict[str, Any]:
+    """``owners``: name and uid of ConfigMaps; ``$uid`` is that of the last answer which had one."""
+    references = [{"apiVersion": "v1", "kind": "ConfigMap", "name": one, "uid": uid} for one, uid in owners]
+    return {"metadata": {"name": name, "ownerReferences": references}, **more}
+
+
+def binding(name: str, kind: str, role: str) -> dict[str, Any]:
+    subjects = [{"kind": "ServiceAccount", "name": "robot", "namespace": "default"}]
+    return named(name, roleRef={"kind": kind, "name": role}, subjects=subjects)
+
+
+def may(verb: str, resource: str, **more: str) -> Asked:
+    spec = {"resourceAttributes": {"namespace": "default", "verb": verb, "resource": resource, **more}}
+    path = "/apis/authorization.k8s.io/v1/selfsubjectaccessreviews"
+    return Asked("POST", path, {"spec": spec}, shows="{.status}", user=ROBOT)
+
+
+def ready_pod(name: str) -> tuple[Asked, ...]:
+    """No kubelet is behind the real server."""
+    pod = {"metadata": {"name": name, "labels": {"app": "held"}}, "spec": {"containers": [{"name": "a", "image": "a"}]}}
+    status = {"status": {"phase": "Running", "conditions": [{"type": "Ready", "status": "True"}]}}
+    return Asked("POST", f"{CORE}/pods", pod), Asked("PATCH", f"{CORE}/pods/{name}/status", status, "strategic")
+
+
+def applied(manager: str, value: str) -> Asked:
+    body = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "applied"}, "data": {"a": value}}
+    return Asked("PATCH", f"{MAPS}/applied?fieldManager={manager}", body, "apply", "{.data}{.message}")
+
+
+def template(**spec: Any) -> dict[str, Any]:
+    return {"spec": {"template": {"spec": spec}}}
+
+
+CAUSES = "{.details.causes[*].field} {.details.causes[*].reason}"
+HELD = {"matchExpressions": [{"key": "app", "operator": "In", "values": ["held"]}]}
+EVICT = Asked("POST", f"{CORE}/pods/p1/eviction?dryRun=All", {"metadata": {"name": "p1"}}, shows="{.details}")
+COUNTS = Asked(
+    "GET", f"{BUDGETS}/b", shows="{.status.currentHealthy} {.status.desiredHealthy} {.status.disruptionsAllowed}"
+)
 STRICT = "?fieldValidation=Strict"
 REQUESTS: dict[str, tuple[Asked, ...]] = {
     "names": (
@@ -127,8 +173,9 @@ REQUESTS: dict[str, tuple[Asked, ...]] = {
         Asked("POST", DEFINITIONS, definition(schema=None)),
         Asked("POST", DEFINITIONS, definition() | {"metadata": {"name": "wrong"}}),
         Asked("POST", DEFINITIONS, definition(subresources={"status": {}})),
-        Asked("GET", f"{DEFINITIONS}/swaps.example.com"),
-        Asked("POST", SWAPS, swap("a", old="n1")),
+        Asked("GET", SWAPS),
+        Asked("POST", SWAPS, swap("a", old="n1", unknown=1) | {"status": {"a": 1}}, shows="{.spec}{.status}"),
+        Asked("GET", f"{SWAPS}?fieldSelector=spec.old=n1"),
         Asked("POST", SWAPS, swap("b")),
         Asked("POST", SWAPS, swap("b", old=3)),
         Asked("POST", SWAPS, swap("b", old="n", mode="quick")),
@@ -138,6 +185,111 @@ REQUESTS: dict[str, tuple[Asked, ...]] = {
         Asked("PATCH", f"{SWAPS}/a", {"spec": {"old": "n2"}}, "merge"),
         Asked("PUT", f"{SWAPS}/a", swap("a", old="n3")),
         Asked("DELETE", f"{DEFINITIONS}/swaps.example.com"),
+    ),
+    "rights": (
+        Asked("GET", MAPS, shows="{.message}", user=ROBOT),
+        Asked("GET", "/apis/apps/v1", user=ROBOT),
+        Asked("GET", "/metrics", shows="{.message}", user=ROBOT),
+        Asked(
+            "POST", f"{RBAC}/namespaces/default/roles", named("r", rules=[{"resources": ["pods"], "verbs": ["get"]}])
+        ),
+        *(
+            Asked("POST", f"{RBAC}/namespaces/default/{kind}", body)
+            for kind, body in (
+                ("roles", named("r", rules=[{"apiGroups": ["*"], "resources": ["*/scale", "roles"], "verbs": ["*"]}])),
+                ("rolebindings", binding("scales", "Role", "r")),
+                ("rolebindings", binding("views", "ClusterRole", "view")),
+            )
+        ),
+        may("patch", "deployments", group="apps", subresource="scale"),
+        may("list", "configmaps"),
+        may("get", "secrets"),
+        may("create", "pods", subresource="exec"),
+        Asked("GET", MAPS, user=ROBOT),
+        Asked("GET", "/api/v1/configmaps", shows="{.message}", user=ROBOT),
+        Asked("DELETE", f"{APPS}/a", shows="{.message}{.details}", user=ROBOT),
+        Asked("PATCH", f"{RBAC}/namespaces/default/rolebindings/views", {"roleRef": {"name": "edit"}}, "merge"),
+        Asked("POST", f"{RBAC}/namespaces/default/rolebindings", binding("all", "ClusterRole", "admin"), user=ROBOT),
+        Asked("POST", "/apis/authentication.k8s.io/v1/tokenreviews", {"spec": {"token": "x"}}, "", "{.status.user}"),
+        Asked("POST", f"{CORE}/serviceaccounts/nobody/token", {}),
+    ),
+    "workloads": (
+        Asked("POST", APPS, deployment("web", resources={"limits": {"cpu": 0.5, "memory": "1024Mi"}}), shows="{.spec}"),
+        *(
+            Asked("PATCH", f"{APPS}/web", patch, "strategic", CAUSES)
+            for patch in (
+                template(restartPolicy="Never"),
+                template(containers=[{"name": "a", "imagePullPolicy": "Often"}]),
+                template(containers=[{"name": "a", "ports": [{"containerPort": 70000}]}]),
+                template(containers=[{"name": "a", "volumeMounts": [{"name": "none", "mountPath": "/a"}]}]),
+                template(containers=[{"name": "a", "resources": {"requests": {"cpu": "1"}}}]),
+                template(containers=[{"name": "a", "readinessProbe": {"periodSeconds": 1}}]),
+                {"spec": {"minReadySeconds": 600}},
+                {"spec": {"strategy": {"type": "Recreate"}}},
+                {"spec": {"strategy": {"type": "Recreate", "rollingUpdate": None}}},
+            )
+        ),
+        Asked("PATCH", f"{APPS}/web", {"spec": {"selector": {"matchLabels": {"a": "b"}}}}, "merge"),
+        Asked("PATCH", f"{APPS}/web/scale?dryRun=All", {"spec": {"replicas": 5}}, "merge", "{.spec}"),
+        Asked("GET", f"{APPS}/web/scale", shows="{.spec}{.status}"),
+        Asked("PATCH", f"{APPS}/web/scale", {"spec": {"replicas": 2}}, "merge"),
+        Asked("GET", f"{APPS}/web", shows="{.status.replicas}"),
+        Asked("DELETE", f"{APPS}/web", {"propagationPolicy": "Orphan"}),
+        Asked("GET", f"{APPS}/web"),
+        Asked("GET", f"{CORE}/pods?labelSelector=app=web", shows="{.items[*].metadata.labels.app}"),
+    ),
+    "budgets": (
+        *ready_pod("p1"),
+        *ready_pod("p2"),
+        Asked("POST", BUDGETS, named("b", spec={"minAvailable": 1, "maxUnavailable": 1})),
+        Asked("POST", BUDGETS, named("b", spec={"minAvailable": 1, "selector": HELD})),
+        Asked("GET", f"{CORE}/pods?labelSelector=app=held", shows="{.items[*].status.phase}"),
+        COUNTS,
+        EVICT,
+        Asked("PATCH", f"{BUDGETS}/b", {"spec": {"minAvailable": 2}}, "merge"),
+        COUNTS,
+        EVICT,
+        Asked("POST", BUDGETS, named("c", spec={"minAvailable": 0, "selector": {"matchLabels": {"app": "held"}}})),
+        EVICT,
+    ),
+    "owners": (
+        Asked("POST", MAPS, named("lost", ("gone", "00000000-0000-0000-0000-000000000001"))),
+        Asked("GET", f"{MAPS}/lost"),
+        Asked("POST", MAPS, named("owner")),
+        Asked("POST", MAPS, named("owned", ("owner", "$uid"))),
+        Asked("DELETE", f"{MAPS}/owner", {"propagationPolicy": "Foreground"}, shows="{.metadata.finalizers}"),
+        Asked("GET", f"{MAPS}/owned"),
+        Asked("POST", "/api/v1/namespaces", named("going"), shows="{.metadata.labels}{.spec}{.status}"),
+        Asked("POST", "/api/v1/namespaces/going/secrets", {"metadata": {"name": "a", "finalizers": ["a.b/c"]}}),
+        Asked("DELETE", "/api/v1/namespaces/going", shows="{.status.phase}"),
+        Asked("GET", "/api/v1/namespaces/going/secrets/a", shows="{.metadata.deletionGracePeriodSeconds}"),
+        Asked("POST", "/api/v1/namespaces/going/secrets?dryRun=All", named("late")),
+        Asked("PATCH", "/api/v1/namespaces/going/secrets/a", {"metadata": {"finalizers": None}}, "merge"),
+        Asked("GET", "/api/v1/namespaces/going/secrets/a"),
+    ),
+    "others": (
+        applied("one", "1"),
+        applied("two", "2"),
+        applied("two&force=true", "2"),
+        Asked("DELETE", f"{MAPS}/applied", {"preconditions": {"uid": "1"}}),
+        Asked("DELETE", f"{MAPS}/applied", shows="{.status}{.details.kind}"),
+        Asked("POST", f"{CORE}/secrets", named("s", stringData={"a": "b"}), shows="{.data}{.type}{.stringData}"),
+        Asked("POST", f"{CORE}/services", named("s", spec={"selector": {"a": "b"}}), shows=CAUSES),
+        Asked(
+            "POST",
+            f"{CORE}/services",
+            named("s", spec={"clusterIP": "10.96.0.99", "ports": [{"port": 1}]}),
+            "",
+            "{.spec}",
+        ),
+        Asked("POST", f"{CORE}/services", named("t", spec={"clusterIP": "10.96.0.99", "ports": [{"port": 1}]})),
+        Asked("PATCH", f"{CORE}/services/s", {"spec": {"clusterIP": "10.96.0.98"}}, "merge", CAUSES),
+        Asked("POST", "/api/v1/nodes", named("made", spec={"podCIDR": "10.1.0.0/24"})),
+        Asked("PATCH", "/api/v1/nodes/made", {"spec": {"podCIDR": "10.2.0.0/24"}}, "merge"),
+        Asked("GET", "/api/v1/namespaces?limit=1", shows="{.items[*].metadata.name}"),
+        Asked("GET", "/api/v1/nodes?fieldSelector=status.phase=x", shows="{.message}"),
+        Asked("POST", f"{CORE}/pods/nobody/binding", {"metadata": {"name": "nobody"}, "target": {"name": "made"}}),
+        Asked("PATCH", "/apis/apps/v1/namespaces/default/replicasets/nobody", {}, "merge"),
     ),
     "kinds": tuple(
         Asked("GET", path)
@@ -150,10 +302,11 @@ REQUESTS: dict[str, tuple[Asked, ...]] = {
     ),
 }
 DIFFERENT = {
-    "GET /nothing": "the real server has plain text, and no reason",
+    str(REQUESTS["others"][-2]): "only the lab's own scheduler binds pods; its error says that it lacks this",
+    str(REQUESTS["others"][-1]): "ReplicaSets follow from Deployments and can't be written; its error says so",
 }
 
-Ask = Callable[[Asked], tuple[int, str]]
+Ask = Callable[[Asked], tuple[int, str, str]]
 
 
 def _client(kubeconfig: Path) -> Ask:
@@ -164,10 +317,14 @@ def _client(kubeconfig: Path) -> Ask:
     trusted = ssl.create_default_context(cafile=authority, cadata=b64decode(data).decode() or None)
     opener = urllib.request.build_opener(urllib.request.ProxyHandler({}), urllib.request.HTTPSHandler(context=trusted))
 
-    def ask(asked: Asked) -> tuple[int, str]:
+    uid = ""
+
+    def ask(asked: Asked) -> tuple[int, str, str]:
+        nonlocal uid
         kind = KINDS.get(asked.kind, asked.kind or "json")
         headers = {"Authorization": f"Bearer {user['token']}", "Content-Type": f"application/{kind}"}
-        body = None if asked.body is None else json.dumps(asked.body).encode()
+        headers |= {"Impersonate-User": asked.user} if asked.user else {}
+        body = None if asked.body is None else json.dumps(asked.body).replace("$uid", uid).encode()
         request = urllib.request.Request(cluster["server"] + asked.path, body, headers, method=asked.method)
         try:
             answer = opener.open(request, timeout=60)
@@ -176,7 +333,8 @@ def _client(kubeconfig: Path) -> Ask:
         with answer:
             text = answer.read().decode()
         found = json.loads(text) if text.startswith("{") else {}
-        return answer.status, found.get("reason") or ""
+        uid = found.get("metadata", {}).get("uid", uid)
+        return answer.status, found.get("reason") or "", jsonpath.find(asked.shows, found)
 
     return ask
 
@@ -184,21 +342,23 @@ def _client(kubeconfig: Path) -> Ask:
 @pytest.fixture(scope="module")
 def both(tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[Ask, Ask]]:
     """The real server, with the workload of the lab that the requests name, and the lab."""
-    if not real_kubernetes.is_here():
-        real_kubernetes.get()
     with real_kubernetes.opened() as real, opened(tmp_path_factory.mktemp("lab")) as lab:
         asks = _client(real.config), _client(lab.kubeconfig)
-        assert asks[0](Asked("POST", DEPLOYMENTS, deployment("ovn-central"))) == (201, "")
+        assert asks[0](Asked("POST", DEPLOYMENTS, deployment("ovn-central")))[0] == 201
         yield asks
 
 
-@needs_kubernetes
+@real_kubernetes.needed
 @pytest.mark.parametrize("group", REQUESTS)
 def test_a_lab_answers_as_kubernetes_does(both: tuple[Ask, Ask], group: str) -> None:
     real, lab = both
     found = {}
     for asked in REQUESTS[group]:
-        answers = real(asked), lab(asked)
+        answers, until = (real(asked), lab(asked)), time.monotonic() + real_kubernetes.SLOW / (1 + 9 * len(found))
+        reads = asked.method == "GET" or asked.path.endswith(("reviews", "dryRun=All"))
+        while reads and answers[0] != answers[1] and time.monotonic() < until:
+            time.sleep(0.1)
+            answers = real(asked), lab(asked)
         if (answers[0] != answers[1]) != (str(asked) in DIFFERENT):
             found[str(asked)] = answers
     assert found == {}, "(real, lab)"

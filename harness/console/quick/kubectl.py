@@ -17,11 +17,12 @@ from typing import Any, NamedTuple
 
 from fake_kube import resources
 from fake_kube.answers import Refusal
+from fake_kube.store import key_of
 from harness.cluster import DATABASES
 from harness.cluster.kube_objects import rollout_status
 from harness.console.cluster import LabCluster
 from harness.console.containers import SHELLS_OF_NODES, Containers, NotRunning
-from harness.console.objects import Objects, key_of
+from harness.console.objects import Objects
 from harness.console.quick import printed
 from harness.console.quick.words import Unsure, Words, about, read
 from harness.console.requests import TABLE, Asked, Object, Requests, Target, Wanted
@@ -93,7 +94,7 @@ class QuickKubectl:
         everywhere, form = "all-namespaces" in words.options, words.options.get("output", "")
         chosen = {"labelSelector": words.options.get("selector", "")}
         chosen |= {"fieldSelector": words.options.get("field-selector", "")}
-        if more or (name and (everywhere or any(chosen.values()))):
+        if more or (name and (everywhere or any(chosen.values()))) or self._requests.unknown_field(resource, chosen):
             raise Unsure
         self._begin(resource)
         namespace = "" if everywhere or not resource.namespaced else words.namespace

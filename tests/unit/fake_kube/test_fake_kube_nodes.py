@@ -245,7 +245,7 @@ def test_unknown_names_are_refused_as_kubectl_does() -> None:
         lab.cluster.set_env("ds", "X", "A", "b")
     with pytest.raises(KubeError, match="resource type"):
         lab.cluster.rollout_status("job", "X")
-    with pytest.raises(KubeError, match="0 or more"):
+    with pytest.raises(KubeError, match="greater than or equal to 0"):
         lab.cluster.scale("ovn-central", -1)
     with pytest.raises(KubeError, match="NotFound"):
         lab.cluster.node_down("X")

@@ -175,8 +175,6 @@ def test_impossible_strategies_and_taken_names_are_refused() -> None:
     assert lab.cluster.deployments["ovn-central"].max_unavailable == 1
     with pytest.raises(KubeError, match="AlreadyExists"):
         lab.cluster.create(deployment("ovn-central", "x", 1))
-    with pytest.raises(KubeError, match="updateStrategy"):
-        lab.cluster.create(daemonset("y", "y", strategy="Sometimes"))
     with pytest.raises(KubeError, match="may not be 0"):
         lab.cluster.create(daemonset("y", "y", max_unavailable=0))
 

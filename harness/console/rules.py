@@ -1,0 +1,246 @@
+"""What an API server fills in and checks where a field depends on others, and the forms of names and quantities.
+``rules.toml`` has the rules for single fields, and names the sources.
+
+A function of :data:`TYPES` gets an object of that type, which it may change, and the object as it was ({} for a new
+one). It yields ``FIELD: what is wrong``.
+"""
+
+from __future__ import annotations
+
+import base64
+import json
+import math
+import re
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from fractions import Fraction
+from typing import Any
+
+Object = dict[str, Any]
+
+_LABEL, _WORD = "[a-z0-9]([-a-z0-9]*[a-z0-9])?", "([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9]"
+_DOMAIN = rf"{_LABEL}(\.{_LABEL})*"
+_ENDS = "and must start and end with an alphanumeric character"
+_LOWER, _ANY = "must consist of lower case alphanumeric characters", "alphanumeric characters, '-', '_' or '.'"
+_USED = "regex used for validation is"
+TEXTS: Mapping[str, tuple[str, str]] = {
+    "label": (
+        rf"(?=.{{,63}}$){_LABEL}",
+        f"a lowercase RFC 1123 label {_LOWER} or '-', {_ENDS} (e.g. 'my-name',  or '123-abc', {_USED} '{_LABEL}')",
+    ),
+    "subdomain": (
+        rf"(?=.{{,253}}$){_DOMAIN}",
+        f"a lowercase RFC 1123 subdomain {_LOWER}, '-' or '.', {_ENDS} (e.g. 'example.com', {_USED} '{_DOMAIN}')",
+    ),
+    "qualified": (
+        rf"({_DOMAIN}/)?(?=.{{,63}}$){_WORD}",
+        f"name part must consist of {_ANY}, {_ENDS} (e.g. 'MyName',  or 'my.name',  or '123-abc', {_USED} '{_WORD}')",
+    ),
+    "label value": (
+        rf"(?=.{{,63}}$)({_WORD})?",
+        (
+            f"a valid label must be an empty string or consist of {_ANY}, {_ENDS} "
+            f"(e.g. 'MyValue',  or 'my_value',  or '12345', {_USED} '({_WORD})?')"
+        ),
+    ),
+    "key": (
+        "[-._a-zA-Z0-9]{1,253}",
+        (
+            f"a valid config key must consist of {_ANY} (e.g. 'key.name',  or 'KEY_NAME',  or 'key-name', {_USED} "
+            "'[-._a-zA-Z0-9]+')"
+        ),
+    ),
+    "segment": ("[^/%]+", "may not contain '/' or '%'"),
+    "port": (
+        r"[1-9]\d{,3}|[1-5]\d{4}|6[0-4]\d{3}|65[0-4]\d\d|655[0-2]\d|6553[0-5]",
+        "must be between 1 and 65535, inclusive",
+    ),
+    "share": (r"\d+|(100|\d\d?)%", "must not be greater than 100%"),
+    "schedule": (r"@.+|\S+(\s+\S+){4}", "expected exactly 5 fields"),
+}
+"""A form -> its pattern, and what is said of a value that has another form."""
+
+_QUANTITY = re.compile(r"([+-]?(?:\d+\.?\d*|\.\d+))(?:([KMGTPE]i)|([numkMGTPE]?)|[eE]([+-]?\d{1,2}))")
+_DECIMAL, _BINARY = ["n", "u", "m", "", *"kMGTPE"], ["", "Ki", "Mi", "Gi", "Ti", "Pi", "Ei"]
+
+
+def shown(value: Any) -> str:
+    """As it stands in a message."""
+    return json.dumps(value, separators=(",", ":"))
+
+
+def misshapen(form: str, value: Any) -> str:
+    """What is wrong with a value that should have a form of :data:`TEXTS`; "" if nothing is."""
+    pattern, why = TEXTS[form]
+    return "" if re.fullmatch(pattern, str(value)) else f"Invalid value: {shown(value)}: {why}"
+
+
+def amount(quantity: object) -> Fraction:
+    """Raises ValueError for what is no quantity."""
+    found = _QUANTITY.fullmatch(str(quantity))
+    if found is None:
+        raise ValueError("quantities must match the regular expression '^([+-]?[0-9.]+)([eEinumkKMGTP]*[-+]?[0-9]*)$'")
+    if found[2]:
+        return Fraction(found[1]) * Fraction(1024) ** _BINARY.index(found[2])
+    return Fraction(found[1]) * Fraction(10) ** (int(found[4]) if found[4] else 3 * _DECIMAL.index(found[3]) - 9)
+
+
+def canonical(quantity: object) -> str:
+    """With the largest suffix that leaves a whole number: 0.5 is ``500m``. Raises ValueError."""
+    value = amount(quantity)
+    is_binary = str(quantity).endswith("i") and value.denominator == 1
+    number, base, suffixes = (int(value), 1024, _BINARY) if is_binary else (math.ceil(value * 10**9), 1000, _DECIMAL)
+    power = max(power for power in range(len(suffixes)) if number % base**power == 0)
+    return f"{number // base**power}{suffixes[power]}" if number else "0"
+
+
+def _container(one: Object, _old: Object) -> Iterator[str]:
+    name, _, digest = one.get("image", "").rpartition("/")[2].partition("@")
+    tag = name.partition(":")[2]
+    one.setdefault("imagePullPolicy", "Always" if tag == "latest" or not (tag or digest) else "IfNotPresent")
+    limits = one.get("resources", {}).get("limits", {})
+    for name, wanted in one.get("resources", {}).get("requests", {}).items():
+        if name in limits and amount(wanted) > amount(limits[name]):
+            why = f"must be less than or equal to {name} limit of {limits[name]}"
+            yield f'resources.requests: Invalid value: "{wanted}": {why}'
+    for number, variable in enumerate(one.get("env", ())):
+        if variable.get("value") and "valueFrom" in variable:
+            yield f'env[{number}].valueFrom: Invalid value: "": may not be specified when `value` is not empty'
+    for name in ("livenessProbe", "readinessProbe", "startupProbe"):
+        handlers = one.get(name, {}).keys() & {"exec", "grpc", "httpGet", "tcpSocket"}
+        if name in one and len(handlers) != 1:
+            why = "Forbidden: may not specify more than 1" if handlers else "Required value: must specify a"
+            yield f"{name}: {why} handler type"
+
+
+def _mounts(spec: Object, claims: Iterable[Object], at: str) -> Iterator[str]:
+    volumes = [one.get("name") for one in (*spec.get("volumes", ()), *(claim["metadata"] for claim in claims))]
+    for number, container in enumerate(spec.get("containers", ())):
+        for place, mount in enumerate(container.get("volumeMounts", ())):
+            if mount["name"] not in volumes:
+                yield f'{at}.containers[{number}].volumeMounts[{place}].name: Not found: "{mount["name"]}"'
+
+
+def _toleration(one: Object, _old: Object) -> Iterator[str]:
+    if one.get("operator") == "Exists" and one.get("value"):
+        yield f"operator: Invalid value: {shown(one['value'])}: value must be empty when `operator` is 'Exists'"
+
+
+def _workload(spec: Object, _old: Object) -> Iterator[str]:
+    yield from _mounts(spec["template"].get("spec", {}), spec.get("volumeClaimTemplates", ()), "template.spec")
+    policy = spec["template"].get("spec", {}).get("restartPolicy", "Always")
+    if policy != "Always":
+        yield f'template.spec.restartPolicy: Unsupported value: "{policy}": supported values: "Always"'
+    if spec.get("progressDeadlineSeconds", math.inf) <= spec.get("minReadySeconds", 0):
+        deadline = spec["progressDeadlineSeconds"]
+        yield f"progressDeadlineSeconds: Invalid value: {deadline}: must be greater than minReadySeconds"
+    if spec.get("strategy", {}).get("type") == "Recreate" and "rollingUpdate" in spec["strategy"]:
+        yield "strategy.rollingUpdate: Forbidden: may not be specified when strategy `type` is 'Recreate'"
+
+
+def _job(job: Object, old: Object) -> Iterator[str]:
+    usual = {"backoffLimit": 6, "completionMode": "NonIndexed", "manualSelector": False, "suspend": False}
+    usual |= {"parallelism": 1, "podReplacementPolicy": "TerminatingOrFailed"}
+    spec = job["spec"] = usual | ({} if "parallelism" in job["spec"] else {"completions": 1}) | job["spec"]
+    if spec["template"].get("spec", {}).get("restartPolicy") == "Always":
+        yield 'spec.template.spec.restartPolicy: Required value: valid values: "OnFailure", "Never"'
+    if old and spec["template"] != old["spec"]["template"]:
+        yield f"spec.template: Invalid value: {shown(spec['template'])}: field is immutable"
+
+
+def _data(item: Object, old: Object) -> Iterator[str]:
+    """Of a ConfigMap or a Secret."""
+    for key, text in item.pop("stringData", {}).items():
+        item["data"] = {**item.get("data", {}), key: base64.b64encode(text.encode()).decode()}
+    for name in ("immutable", "data", "binaryData") if old.get("immutable") else ():
+        if item.get(name) != old.get(name):
+            yield f"{name}: Forbidden: field is immutable when `immutable` is set"
+    needed = {"kubernetes.io/tls": ("tls.crt", "tls.key"), "kubernetes.io/dockerconfigjson": (".dockerconfigjson",)}
+    for key in needed.get(item.get("type", ""), ()):
+        if key not in item.get("data", {}):
+            yield f"data[{key}]: Required value"
+
+
+def _service(spec: Object, old: Object) -> Iterator[str]:
+    if spec["type"] == "ExternalName":
+        return
+    if not spec.get("ports") and spec.get("clusterIP") != "None":
+        yield "ports: Required value"
+    for number, port in enumerate(ports := spec.get("ports", [])):
+        ports[number] = {**port, "targetPort": port.get("targetPort") or port["port"]}
+        if len(ports) > 1 and not port.get("name"):
+            yield f"ports[{number}].name: Required value"
+    if "clusterIP" in old and (spec.get("clusterIP") or old["clusterIP"]) != old["clusterIP"]:
+        yield f'clusterIPs[0]: Invalid value: ["{spec["clusterIP"]}"]: may not change once set'
+
+
+def _node(spec: Object, old: Object) -> Iterator[str]:
+    for name, said in (("podCIDR", "podCIDRs"), ("providerID", "providerID")):
+        if old.get(name) not in (None, spec.get(name)):
+            yield f'{said}: Forbidden: node updates may not change {name} except from "" to valid'
+    taints = [(one["key"], one["effect"]) for one in spec.get("taints", ())]
+    if len(set(taints)) < len(taints):
+        yield "taints: Duplicate value: taints must be unique by key and effect pair"
+
+
+def _namespace(item: Object, old: Object) -> Iterable[str]:
+    meta = item["metadata"]
+    labels = {"kubernetes.io/metadata.name": meta["name"]} if "name" in meta else {}
+    item |= {"metadata": meta | {"labels": meta.get("labels", {}) | labels}, "spec": {"finalizers": ["kubernetes"]}}
+    item["status"] = old.get("status", {"phase": "Active"})
+    return ()
+
+
+def _budget(spec: Object, _old: Object) -> Iterator[str]:
+    if "minAvailable" in spec and "maxUnavailable" in spec:
+        yield "maxUnavailable: Invalid value: minAvailable and maxUnavailable cannot be both set"
+
+
+def _rule(rule: Object, _old: Object) -> Iterator[str]:
+    for name, what in (("apiGroups", "api group"), ("resources", "resource")):
+        if name not in rule and "nonResourceURLs" not in rule:
+            yield f"{name}: Required value: resource rules must supply at least one {what}"
+
+
+def _binding(item: Object, _old: Object) -> Iterator[str]:
+    for number, one in enumerate(item.get("subjects", ())):
+        if one["kind"] != "ServiceAccount":
+            one.setdefault("apiGroup", "rbac.authorization.k8s.io")
+        elif item.get("kind") == "ClusterRoleBinding" and not one.get("namespace"):
+            yield f"subjects[{number}].namespace: Required value"
+
+
+def _definition(item: Object, _old: Object) -> Iterator[str]:
+    spec, name = item["spec"], item["metadata"].get("name")
+    kind = spec["names"]["kind"]
+    item["spec"] = {**spec, "names": {"singular": kind.lower(), "listKind": f"{kind}List", **spec["names"]}}
+    if name != f"{spec['names']['plural']}.{spec['group']}":
+        yield f'metadata.name: Invalid value: "{name}": must be spec.names.plural+"."+spec.group'
+    if sum(one["storage"] for one in spec["versions"]) != 1:
+        yield "spec.versions: Invalid value: must have exactly one version marked as storage version"
+    for number, version in enumerate(spec["versions"]):
+        schema, at = version.get("schema", {}).get("openAPIV3Schema"), f"spec.versions[{number}].schema.openAPIV3Schema"
+        if schema is None:
+            yield f"{at}: Required value"
+        elif "type" not in schema and not schema.get("x-kubernetes-preserve-unknown-fields"):
+            yield f"{at}.type: Required value: must not be empty at the root"
+
+
+TYPES: Mapping[str, Callable[[Object, Object], Iterable[str]]] = {
+    "apiextensions.v1.CustomResourceDefinition": _definition,
+    "apps.v1.DaemonSetSpec": _workload,
+    "apps.v1.DeploymentSpec": _workload,
+    "apps.v1.StatefulSetSpec": _workload,
+    "batch.v1.Job": _job,
+    "core.v1.ConfigMap": _data,
+    "core.v1.Container": _container,
+    "core.v1.Namespace": _namespace,
+    "core.v1.NodeSpec": _node,
+    "core.v1.Pod": lambda pod, _old: _mounts(pod["spec"], (), "spec"),
+    "core.v1.Secret": _data,
+    "core.v1.ServiceSpec": _service,
+    "core.v1.Toleration": _toleration,
+    "policy.v1.PodDisruptionBudgetSpec": _budget,
+    "rbac.v1.ClusterRoleBinding": _binding,
+    "rbac.v1.PolicyRule": _rule,
+    "rbac.v1.RoleBinding": _binding,
+}
