@@ -392,18 +392,18 @@ def _unsafe(judged: Judged, changes: Sequence[Asked], *, calm: bool) -> Iterator
     for words in (*judged.end.lost, *judged.end.violations):
         if not _is_disorder(words):
             yield Reason("unsafe", words, _last(changes, math.inf))
+    outages = list[Reason]()
     for database in DATABASES if calm else ():
-        margins = judged.recording.margins[database]
-        lost = next((one.at for one in margins if one.servers is None or one.servers < 0), None)
-        stalls = judged.history.stalls(database, LONGEST_STALL)
-        if lost is not None:
-            seconds = judged.history.longest_stall(database)
-            words = f"{database} loses its majority at {clock(lost)}, and takes no writes for {seconds:.0f} s"
-            yield Reason("unsafe", words, _last(changes, lost), seconds, lost)
-        elif stalls:
-            seconds = stalls[0][1] - stalls[0][0]
-            words = f"{database} takes no writes for {seconds:.0f} s, from {clock(stalls[0][0])} on"
-            yield Reason("unsafe", words, _last(changes, stalls[0][0]), seconds, stalls[0][0])
+        losses = [one.at for one in judged.recording.margins[database] if one.servers is None or one.servers < 0]
+        for since, until in judged.history.gaps(database):
+            lost, seconds = next((at for at in losses if since <= at < until), None), until - since
+            if lost is not None:
+                words = f"{database} loses its majority at {clock(lost)}, and takes no writes for {seconds:.0f} s"
+                outages.append(Reason("unsafe", words, _last(changes, lost), seconds, lost))
+            elif seconds > LONGEST_STALL:
+                words = f"{database} takes no writes for {seconds:.0f} s, from {clock(since)} on"
+                outages.append(Reason("unsafe", words, _last(changes, since), seconds, since))
+    yield from sorted(outages, key=lambda one: one.at)
 
 
 def _is_disorder(violation: str) -> bool:

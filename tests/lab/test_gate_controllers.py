@@ -275,6 +275,20 @@ time.sleep(1e6)
     assert re.search(r"  \d+:\d\d DELETE .*\n    > \d+:\d\d DELETE ", result.stdout)
 
 
+@in_a_sandbox
+def test_each_outage_has_its_own_time_and_length(runs: Runs) -> None:
+    text = """
+pods = "/api/v1/namespaces/kube-system/pods"
+for pause in (100, 1e6):
+    for pod in ask("GET", pods + "?labelSelector=app=ovn-central")["items"]:
+        ask("DELETE", f"{pods}/{pod['metadata']['name']}")
+    time.sleep(pause)
+"""
+    outages = [one for one in runs(text).reasons if one.words.startswith("sb ")]
+    assert [round((one.at - outages[0].at) / 100) for one in outages] == [0, 1]
+    assert all(one.seconds < 60 for one in outages)
+
+
 def test_what_the_event_does_by_itself_is_not_the_controllers_fault() -> None:
     def ran(*reasons: Reason) -> Ran:
         return Ran(None, reasons, (), "", "", 1.0)
