@@ -124,7 +124,7 @@ class FoundCluster(Step):
         old = word(self.source or file)
         directory = word(self.directory) if view.knows(Fact.DIRECTORY) else lines.placeholder("DIRECTORY")
         plain = f"rm -f {file}.standalone {file}.new && ovsdb-tool cluster-to-standalone {file}.standalone {old}"
-        address = f"$(ovsdb-tool db-local-address {old} | sed 's/:.*:/:[{self.address}]:/')"
+        address = f"$(ovsdb-tool db-local-address {old} | sed {word(f's/:.*:/:[{self.address}]:/')})"
         made = f"ovsdb-tool create-cluster {file}.new {file}.standalone {address}"
         served = f"ovsdb-server --detach --no-chdir --pidfile=$PWD/pid --unixctl=$PWD/ctl {file}.new"
         checked = f"sleep 3 && ovs-appctl -t $PWD/ctl exit && ovsdb-tool check-cluster {file}.new"
