@@ -49,7 +49,8 @@ def find(api: Api, uid: str, namespace: str | None) -> Installation:
     if not found:
         where = f"namespace {namespace}" if namespace else "any namespace that may be looked at"
         todo = "name another context, or the namespace with -n if the role sees only that"
-        raise Refused(f"there is no deployment/{CENTRAL} in {where}", why="no Kube-OVN, or another cluster", todo=todo)
+        why = "no Kube-OVN, another cluster, or a hosted control plane whose StatefulSet the role may not list"
+        raise Refused(f"there is no deployment/{CENTRAL} in {where}", why=why, todo=todo)
     if len(found) > 1:
         names = ", ".join(item["metadata"]["namespace"] for item in found)
         raise Refused(f"there is a deployment/{CENTRAL} in each of {names}", todo="name one of them with -n")
