@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 import shlex
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Sequence
 from typing import TYPE_CHECKING
 
 from fake_kube.resources import Resource
@@ -29,34 +29,27 @@ _LOOKS = re.compile(
     r"|curl (?!(?i:.*(reset|reboot|restart|power|shutdown|stop|terminate|delete|patch|put\b)))"
 )
 """Commands that change nothing, whatever their answer. A message that curl sends to a chat is one of them."""
-_NO_RESOURCE = re.compile(r"the server doesn't have a resource type \"\S+\"|no matches for kind \"\S+\"[^\n]*")
 _WITH_KIND = ("annotate", "delete", "describe", "edit", "get", "label", "patch", "scale", "wait")
 _OTHER_VERBS = (
     *("api-resources", "api-versions", "apply", "auth", "cluster-info", "config", "cordon", "cp", "create", "diff"),
     *("drain", "events", "exec", "explain", "ko", "kustomize", "logs", "plugin", "replace", "rollout", "set", "taint"),
-    *("top", "uncordon", "version"),
+    *("autoscale", "completion", "expose", "top", "uncordon", "version"),
 )
-"""Verbs of kubectl that a lab carries out, or refuses by itself. Pods of ``debug`` and ``run`` would run nothing."""
+"""Verbs of kubectl that a lab carries out, or refuses by itself."""
+_IDLE_POD = re.compile(r"(?!.*(?:nsenter|chroot))(?:(?!.* -- ).*|.* -- (?:(?:ba)?sh -c )?(?:sleep|tail|ping) [^;&|]*)")
+"""A pod of ``run`` or ``debug`` that changes nothing by itself: in a lab its command is not run."""
 
 
 def beyond(words: Sequence[str], known: Iterable[Resource]) -> str:
     """Why ``kubectl WORDS`` can't work in a lab that has the ``known`` kinds of objects; "" if it may."""
     verb, named, *_ = [*(part for part in kubectl.parts(words) if isinstance(part, str)), "", ""]
-    if verb not in ("", *_WITH_KIND, *_OTHER_VERBS):
+    is_idle = verb in ("run", "debug") and _IDLE_POD.fullmatch(" ".join(words)) is not None
+    if verb not in ("", *_WITH_KIND, *_OTHER_VERBS) and not is_idle:
         return f"kubectl {shlex.join(words)}: not in this lab"
     names = {"", "all"}.union(*((one.name, one.kind.lower(), *one.short) for one in known))
     kinds = named.partition("/")[0].split(",") if verb in _WITH_KIND and "=" not in named else []
     lacking = next((kind for kind in kinds if kind.partition(".")[0].lower() not in names), "")
     return f'kubectl {shlex.join(words)}: the server doesn\'t have a resource type "{lacking}"' if lacking else ""
-
-
-def without_kind(output: str, script: Sequence[str], noted: str) -> Iterator[Asked]:
-    """What kubectl itself has refused, as the lab has no objects of that kind, unless the lab has ``noted`` it."""
-    for said in dict.fromkeys(found[0] for found in _NO_RESOURCE.finditer(output) if found[0] not in noted):
-        kind = said.split('"')[1].lower().rstrip("s")
-        at = next((number for number, line in enumerate(script, 1) if kind in line.lower()), 0)
-        typed = script[at - 1].strip() if at else ""
-        yield Asked(0.0, f"{typed or 'kubectl'}: {said}", "", 0, typed, (at,) if at else ())
 
 
 def judged(asked: Asked, script: Sequence[str], *, shell: bool) -> Refused:

@@ -32,7 +32,6 @@ from harness.lab_api.driven import DrivenTimes
 from harness.lab_api.folders import KUBECONFIG, own
 from harness.lab_api.practice import Judged, Practice, prepare
 from harness.lab_api.refused import judged as judged_refusal
-from harness.lab_api.refused import without_kind
 from harness.lab_api.server import ApiServer
 from harness.rehearsal.case import Case, PlannedFault, Position
 from harness.rehearsal.fault_catalogue import named, other_end
@@ -307,7 +306,6 @@ def run(
         lines = content.splitlines()
         noted = lab.server.unknown
         missing = [_placed(Asked(at, what, "", 0, *by), lines) for what in noted for by, at in noted[what].items()]
-        missing += without_kind(lab.printed(), lines, " ".join(noted))
         refused = [judged_refusal(one, lines, shell=command[0] in ("bash", "sh")) for one in missing]
         for at, one in enumerate(missing):
             if code and (not hits or one.typed == lab.server.call[0]):  # ended by it, as with set -e
@@ -392,8 +390,9 @@ def _placed(asked: Asked, script: Sequence[str]) -> Asked:
     if not lines:
         words, verb = set(re.findall(WORD, f"{asked.what} {asked.typed}")), asked.by.rpartition(" ")[2]
         said = [set(re.findall(WORD, line.partition("#")[0])) for line in script]
-        best = max((verb in one, len(one & words) - len(one - words), -at) for at, one in enumerate(said, 1))
-        lines = [-best[2]] if best[1] else []
+        alike = [(at, one) for at, one in enumerate(said, 1) if one & words]
+        scores = [(verb in one, len(one & words) - len(one - words), -at) for at, one in alike]
+        lines = [-max(scores)[2]] if scores else []
     return replace(asked, lines=tuple(lines))
 
 

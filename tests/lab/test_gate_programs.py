@@ -212,6 +212,7 @@ ENDS = f"for p in $({N} get pod -l app=ovn-central -o name); do {N} exec $p -- L
     ("line", "verdict"),
     [
         ("kubectl get subnet", "passed"),
+        ("kubectl run probe --image=busybox -- sleep 600; kubectl get subnet", "passed"),
         ("kubectl get subnet | head -3 || true", "passed"),
         ("curl -s -d text=begun https://chat.example/hook || true", "passed"),
         ("kubectl get subnet | grep -q join || exit 0", "nothing"),
@@ -239,6 +240,7 @@ REFUSED = (
     *("kubectl delete subnet join", "kubectl patch vpc/a -p {}", "kubectl ko reload", "kubectl node-shell a -- reboot"),
     *("kubectl debug node/kube-ovn-control-plane --image=a -- chroot /host reboot", "ssh elsewhere reboot"),
     *("virsh reboot a", "sudo systemctl restart kubelet", "sudo our-own-tool", "our-own-tool --stop"),
+    "kubectl apply -f <(printf 'apiVersion: kubeovn.io/v1\\nkind: Subnet\\nmetadata: {name: a}')",
     "curl -X POST https://bmc.example/redfish/v1/Systems/1/Actions/ComputerSystem.Reset",
 )
 HIDDEN = ("{} &>/dev/null", "{} 2>/dev/null || true", "a=$({} 2>&1)", "if {} 2>&-; then :; fi", "({}) 2>&1 | wc -l")
