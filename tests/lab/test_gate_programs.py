@@ -88,7 +88,6 @@ done
 """
 BY_PYTHON = """\
 import json
-import random
 import subprocess
 import time
 
