@@ -18,8 +18,10 @@ pytest.importorskip("kubernetes", reason="the package kubernetes is missing: pip
 sys.path += [str(Path(__file__).parents[1] / folder) for folder in ("unit", "collect", "operate")]
 
 from tests.diagnosis import test_even_members as even
+from tests.operate import test_big_cluster as big_cluster
 from tests.operate import test_interference as interference
 from tests.operate import test_lock as lock
+from tests.operate.test_big_cluster import big  # noqa: F401
 from tests.operate.test_lock import lab, other, real  # noqa: F401
 from tests.unit import test_kube_changes as changes
 from tests.unit import test_rare_cases as rare
@@ -175,6 +177,54 @@ PLANTED = {
         "lock.release()",
         "pass",
         lock.test_a_run_that_has_ended_locks_nobody_out,
+    ),
+    "looks that tell nothing of raft": Planted(
+        "harness.runner.session:Observer.look",
+        "=not self",
+        "=self",
+        rare.test_on_a_real_cluster_raft_is_judged_by_what_looks_show,
+    ),
+    "a timeline from zero": Planted(
+        "harness.runner.recorder:Recorder.recording",
+        "self._began or 0.0",
+        "0.0",
+        rare.test_a_timeline_begins_with_its_first_look_and_shows_who_joins,
+    ),
+    "a role that is none": Planted(
+        "harness.runner.recorder:_seen",
+        "split()[0]",
+        "split()[1]",
+        rare.test_a_timeline_begins_with_its_first_look_and_shows_who_joins,
+    ),
+    "another workload's pods foreseen": Planted(
+        "harness.steps.page:Scale.after",
+        "!= CENTRAL",
+        "== CENTRAL",
+        rare.test_later_steps_know_the_pod_that_a_scaling_makes,
+    ),
+    "good files to be set aside": Planted(
+        "harness.steps.repair:SetAside.idle",
+        ") or not",
+        ") and not",
+        rare.test_the_files_of_a_server_that_runs_well_are_not_to_be_set_aside,
+    ),
+    "a volume without a path": Planted(
+        "harness.executors.kube.node_directory:Directories._mounted",
+        '"hostPath") or {}',
+        '"hostPath")',
+        changes.test_files_are_listed_in_a_pod_with_other_volumes,
+    ),
+    "a thread that is waited for": Planted(
+        "harness.executors.kube.pod_exec:Job.__init__",
+        "daemon=True",
+        "daemon=False",
+        changes.test_a_command_that_hangs_keeps_no_program_from_ending,
+    ),
+    "no list of everything": Planted(
+        "harness.executors.kube.executor:KubernetesExecutor._look",
+        "whole=True",
+        "whole=False",
+        big_cluster.test_nodes_that_matter_are_seen_as_they_are,
     ),
 }
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import socket
+import threading
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -16,7 +17,7 @@ from support_api_server import DEPLOYMENT, LEASE, UID, ApiServer, Socket, api_se
 from harness.cluster import Database
 from harness.errors import Inconclusive, Refused, StepFailed
 from harness.executors.kube import executor as kubernetes
-from harness.executors.kube import node_directory
+from harness.executors.kube import node_directory, pod_exec
 from harness.executors.kube.executor import KubernetesExecutor
 from harness.invariants.mutations import CHANGES
 
@@ -284,3 +285,28 @@ def test_all_pods_of_an_app_are_deleted(server: ApiServer, executor: KubernetesE
     names = {f"ovn-central-{number}" for number in (1, 2, 3)}
     assert set(executor.delete_pods("ovn-central")) == names
     assert not [path for path in server.objects if "/pods/" in path]
+
+
+def test_files_are_listed_in_a_pod_with_other_volumes(server: ApiServer, executor: KubernetesExecutor) -> None:
+    """Every real pod has the token of its account."""
+
+    def command(socket: Socket, words: list[str]) -> None:
+        socket.send(1, b"ovnnb_db.hdr\n" if words[2] == node_directory.LIST else b"")
+        socket.end()
+
+    server.exec = command
+    server.objects[POD]["spec"]["volumes"] = [
+        {"name": "token", "projected": {}},
+        *server.objects[POD]["spec"]["volumes"],
+    ]
+    assert executor.files("n1").names == ("ovnnb_db.hdr",)
+
+
+def test_a_command_that_hangs_keeps_no_program_from_ending(server: ApiServer, executor: KubernetesExecutor) -> None:
+    over = threading.Event()
+    server.exec = lambda socket, _words: (over.wait(), socket.end())
+    job = pod_exec.Job(executor.api, pod_exec.Place("kube-system", "ovn-central-1", "ovn-central"), ["true"], 30.0)
+    daemons = {thread.daemon for thread in threading.enumerate() if thread.name.startswith("exec ")}
+    over.set()
+    assert job.result().ok
+    assert daemons == {True}

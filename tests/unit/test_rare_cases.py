@@ -17,9 +17,12 @@ from harness.diagnosis import diagnose, kubectl
 from harness.errors import BadInput
 from harness.evidence.sections import Asked
 from harness.evidence.wholeness import what_is_lost
+from harness.invariants import Property
 from harness.procedures.wanted import Wanted, make
+from harness.runner.executor_wrapper import ExecutorWrapper
+from harness.runner.recorder import Recorder
 from harness.runner.session import JudgedSession
-from harness.steps import KeepPodForLast, Step, StopMachine, foreseen
+from harness.steps import KeepPodForLast, Scale, SetAside, Step, StopMachine, foreseen
 
 A, B, C = names_of(3)
 
@@ -100,3 +103,40 @@ def test_a_run_ends_with_a_look_that_is_told() -> None:
     with closing(executors.create("sim", ClusterSpec())) as lab:
         JudgedSession(lab, looks.append).ended("done")
     assert len(looks) == 1
+
+
+def test_on_a_real_cluster_raft_is_judged_by_what_looks_show() -> None:
+    heard = []
+
+    class Listens(Property):
+        id = "OURS-1"
+
+        def on_status(self, view):
+            heard.append(view)
+
+    class Real(ExecutorWrapper):
+        capabilities = frozenset()
+
+    with closing(executors.create("sim", ClusterSpec())) as lab:
+        seen = JudgedSession(Real(lab), own=(Listens,)).view()
+    assert heard == [seen]
+
+
+def test_a_timeline_begins_with_its_first_look_and_shows_who_joins() -> None:
+    recorder = Recorder()
+    recorder.observe(replace(healthy(3).tell(Database.NB, C, status="joining cluster").view(), at=7.0))
+    whole = recorder.recording("sim", "done", ())
+    assert whole.began == 7.0
+    assert "joining" in {seen.role for lane in whole.lanes for seen in lane.seen}
+
+
+def test_later_steps_know_the_pod_that_a_scaling_makes() -> None:
+    view = healthy(3).view()
+    assert len(Scale("ovn-central", 4).after(view).pods_of("ovn-central")) == 4
+    assert Scale("kube-ovn-controller", 4).after(view) == view
+
+
+def test_the_files_of_a_server_that_runs_well_are_not_to_be_set_aside() -> None:
+    step = SetAside(Database.NB, C, "172.18.0.5", "/etc/origin/ovn")
+    assert step.idle(healthy(3).view(), lambda node: NodeFiles(node, step.names))
+    assert not step.idle(healthy(3).crash(C).view(), lambda node: NodeFiles(node, step.names))
