@@ -11,6 +11,7 @@ from collections.abc import Iterable, Iterator
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Fact, health, placement
 from harness.cluster.addresses import split_list
 from harness.cluster.quorum import majority
+from harness.cluster.rollout_order import BRAKE
 from harness.steps import DeletePod, Label, ResumeRollout, Scale, SetEnv, Step, StopCentral, Unlabel
 
 
@@ -64,14 +65,24 @@ def changes(view: ClusterView) -> Iterator[tuple[Step, frozenset[str]]]:
             yield SetEnv(client.kind, client.name, "OVN_DB_IPS", wanted(view)), differ
 
 
+def is_held(view: ClusterView) -> bool:
+    """Whether a plan of ours steers ovn-central's rollout, or has left it half-way."""
+    central, templates = view.workload(CENTRAL), {pod.template for pod in view.pods_of(CENTRAL) if pod.active}
+    return central is not None and central.min_ready_seconds == BRAKE and (central.paused or len(templates) > 1)
+
+
 def typed(view: ClusterView, about: Iterable[str], *, begun: bool = False) -> tuple[str, ...]:
     """The commands that set all lists right, if one of them is wrong for one of the hosts ``about``; or at all, if that
     names none. ``begun``: a run that is not over has set them, so only a listed member's pod is brought back."""
     found = list(changes(view))
-    if begun:
+    if (begun or is_held(view)) and not any(isinstance(step, StopCentral) for step, _ in found):
         podless = {host for host in view.node_ips if view.central_pod(view.name_at(host)) is None}
-        podless &= health.all_member_hosts(view)
+        podless &= health.all_member_hosts(view) or podless
         found = [(step, hosts) for step, hosts in found if isinstance(step, Label | Scale) and hosts & podless]
+    led = (health.member_hosts(view, database) for database in DATABASES if view.leader(database) is not None)
+    if any(len(hosts) > len({*hosts}) <= majority(len(hosts)) for hosts in led):
+        # Kubernetes does not know that a dead id counts for the majority, and would restart a member that is needed.
+        found = [(step, hosts) for step, hosts in found if not isinstance(step, SetEnv | ResumeRollout)]
     if (about := frozenset(about)) and all(about.isdisjoint(hosts) for _, hosts in found):
         return ()
     lines = [(step, command) for step, _ in found for command in step.commands(view)]

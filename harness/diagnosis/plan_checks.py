@@ -97,6 +97,10 @@ def awaited(view: ClusterView, database: Database, host: str) -> str:
     leader = view.leader(database)
     if answer is None and (node is None or not node.ready or lists.typed(view, (host,))):
         return ""
+    if answer is None and any(
+        hosts and host not in hosts for hosts in (health.member_hosts(view, db) for db in DATABASES)
+    ):
+        return ""  # a pod that is out of one database fails its health check again and again
     if answer is None and node is not None and _is_fresh(view, node):
         ready = f"wait until it is Ready (kubectl get pod -n {view.namespace} -w), then look again"
         return f"its pod has just been replaced: {ready}"

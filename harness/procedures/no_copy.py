@@ -90,7 +90,7 @@ def not_seen(view: ClusterView, missing: Sequence[Database], nodes: Sequence[str
 
 def _away(view: ClusterView, gone: tuple[str, ...]) -> list[str]:
     """The members that can't be reached and that nobody calls lost: nodes, or addresses that no node has."""
-    found = {host: view.node_at(host) for host in lookup.node_ips(view)}
+    found = {host: view.node_at(host) for host in (*lookup.node_ips(view), *(one.address for one in places(view)))}
     names = {host: node.name if node is not None else host for host, node in found.items() if not (node and node.ready)}
     return [name for host, name in names.items() if not {host, name}.intersection(gone)]
 

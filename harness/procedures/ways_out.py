@@ -9,6 +9,7 @@ from dataclasses import replace
 
 from harness import diagnosis
 from harness.cluster import DATABASES, ClusterView, Node, NodeFiles, health, placement
+from harness.cluster.addresses import split_list
 from harness.cluster.database_copy import places
 from harness.cluster.preflight import REFUSED, Check
 from harness.diagnosis import kubectl, lists
@@ -86,7 +87,8 @@ class WaysOut:
 
     def _nodes(self, check: Check) -> list[Node]:
         """The nodes that ``check`` is about: all members if it names none."""
-        hosts = check.hosts or (*self._view.node_ips, *sorted(health.all_member_hosts(self._view)))
+        placed = (node.address for node in self._view.labelled())
+        hosts = check.hosts or (*self._view.node_ips, *sorted(health.all_member_hosts(self._view)), *placed)
         return [node for host in dict.fromkeys(hosts) if (node := self._view.node_at(host)) is not None]
 
     def _way(self, check: Check, tried: set[Wanted]) -> Check:
@@ -106,8 +108,8 @@ class WaysOut:
         if check.todo:
             return check
         moved = "" if tried else self._moved()
-        found, down = self._granted(check, tried), [node.name for node in self._nodes(check) if not node.ready]
-        if moved:
+        found, down = self._granted(check, tried), [node.name for node in nodes if not node.ready]
+        if moved and not down:
             return replace(found, todo=f"{moved}; if that can't be, {found.todo}" if found.todo else moved)
         if not down:
             return found
@@ -198,6 +200,23 @@ class WaysOut:
             down = [node.name for node in places(view) if not node.ready]
             gone = [host for host in sorted(health.all_member_hosts(view)) if view.node_at(host) is None]
             yield Wanted("guarded", "recover", "", gone=(*down, *gone))
+
+    def rest_of_change(self) -> Wanted | None:
+        """The plan that finishes a change of which no run is on record, if it is granted. Plans change the agents'
+        OVN_DB_IPS last, so these tell who the members were."""
+        view = self._view
+        agents = (one.env.get("OVN_DB_IPS", "") for one in view.workloads if one.kind == "DaemonSet")
+        before = {host for listed in agents for host in split_list(listed)}
+        now = [{*view.node_ips}, {node.address for node in view.labelled()}]
+        now += [{*health.member_hosts(view, database)} for database in DATABASES]
+        old, new = (
+            [*map(view.name_at, hosts)] for hosts in (before - set.intersection(*now), set.union(*now) - before)
+        )
+        if not before or len(old) > 1 or len(new) > 1 or not (old or new):
+            return None
+        node, spare, *_ = (*old, *new, "")
+        wanted = Wanted("guarded", "replace" if spare else "remove" if old else "add", node, spare)
+        return next((one for one in (wanted, replace(wanted, accept_stall=True)) if self.grants(one)), None)
 
     def grants(self, wanted: Wanted) -> bool:
         """Whether the plan would be allowed now."""

@@ -5,11 +5,12 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
 
-from harness.cluster import DATABASES, ClusterView, Database, Node, NodeFiles, Workload, health, preflight
+from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Node, NodeFiles, Workload, health, preflight
 from harness.cluster.addresses import host_of, split_list
 from harness.cluster.forecast import Forecast
 from harness.cluster.preflight import Check
-from harness.procedures.ways_out import diagnose
+from harness.diagnosis.lists import is_held
+from harness.procedures.ways_out import WaysOut, diagnose
 
 
 @dataclass(frozen=True, slots=True)
@@ -98,13 +99,30 @@ def overview(
 
     ``change`` is what is known of a run."""
     nodes = tuple(_node(view, node, (files or {}).get(node.name)) for node in _everyone(view))
-    found = diagnose(view, files, begun=change is not None and change.goes_on)
+    found = diagnose(view, files, begun=change is not None)
+    change = change or _by_hand(view, files, found)
     if change is not None:
         apart = tuple(check for check in found if _is_apart(view, check, change)) or found * (not change.goes_on)
         if apart and not change.live:
             change = replace(change, first=apart[0].todo, commands=apart[0].commands)
         found = tuple(check if check in apart else _belonging(check, change) for check in found)
     return StatusReport(tuple(_database(view, db) for db in DATABASES), nodes, found, change)
+
+
+def _by_hand(view: ClusterView, files: Mapping[str, NodeFiles] | None, found: tuple[Check, ...]) -> Change | None:
+    """A plan of ours that holds ovn-central's rollout, and of which no record is known: somebody types its commands, or
+    this is a text."""
+    if not (found and is_held(view)):
+        return None
+    rest = WaysOut(view, (files or {}).get).rest_of_change()
+    seen = f"a plan of ovnswap holds the rollout of {CENTRAL}" + (f" ({rest.words})" if rest else "")
+    way, more = (f"ovnswap plan {rest.typed}", ()) if rest else (found[0].todo, found[0].commands)
+    return Change(
+        f"{seen}, and no record tells who carries it out",
+        f"ask who is at it, and change nothing meanwhile; if nobody is: {way}",
+        tuple(f"  {command}" for command in more),
+        nodes=(rest.node, rest.spare) if rest else tuple(node.name for node in view.nodes),
+    )
 
 
 def _is_apart(view: ClusterView, check: Check, change: Change) -> bool:

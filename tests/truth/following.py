@@ -17,6 +17,8 @@ from .troubles import hurt
 from .world import MOMENT, Hands, Said, Stuck, World
 
 ROUNDS = 8
+LONGEST = 4000.0
+"""Cluster seconds after which no further plan is tried."""
 OURS = re.compile(
     r"ovnswap (?:(?:plan|apply|check|guide) (?:recover|restore|remove|add|repair|readdress|replace)"
     r"|resume|abort|verify)\b"
@@ -265,6 +267,8 @@ class Person:
         if unknown := {"NODE", "OLD", "NODE_OR_ADDRESS"}.intersection(words):
             self.note(f"does not know which {' or '.join(unknown)} is meant by {' '.join(words)}")
             return False
+        if self.world.lab.now() > LONGEST:
+            raise Stuck("too-long", f"after {LONGEST:.0f} s: {' '.join(words)}")
         words = [self.filled(word) for word in words]
         key = (*words, self.world.print_of())
         if key in self.vain:

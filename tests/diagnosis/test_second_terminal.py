@@ -1,0 +1,37 @@
+"""While somebody types a plan's commands, ``status`` in another terminal advises nothing that works against it."""
+
+from __future__ import annotations
+
+from contextlib import closing
+
+import pytest
+
+from harness import executors
+from harness.cluster import CENTRAL
+from harness.cluster.spec import ClusterSpec
+from harness.procedures.wanted import Wanted, make
+from harness.report.overview import overview
+from harness.report.text import headline
+from harness.runner import Runner
+
+
+@pytest.mark.parametrize("verb", ["replace", "add", "remove"])
+def test_a_plan_that_is_typed_by_hand_is_told_as_half_way(verb: str) -> None:
+    spec = ClusterSpec(members=4 if verb == "remove" else 3, spares=1)
+    _, old, *_, new = spec.node_names()
+    wanted = Wanted("guarded", verb, new if verb == "add" else old, new if verb == "replace" else "")
+    told = []
+    with closing(executors.create("sim", spec)) as lab:
+
+        def look(now) -> None:
+            if now.kind == "done" and lab.view().workload(CENTRAL).paused:
+                report = overview(lab.view())
+                assert not report.in_order
+                told.append(headline(report))
+
+        Runner(lab, make(wanted, lab.view(), lab.files), watch=look).run()
+    for first, _, then, *commands in told:
+        assert first.startswith("a change is half-way: a plan of ovnswap holds the rollout")
+        assert then.startswith("next: ask who is at it, and change nothing meanwhile")
+        assert not commands
+    assert sum(lines[2].endswith(f"ovnswap plan {wanted.typed}") for lines in told) > len(told) / 2
