@@ -251,7 +251,7 @@ class Api:
         pod.phase = Phase.FAILED
         pod.pod_reason = reason
         self.report(pod)
-        self.event("Failed", f"{pod.name}: {reason}")
+        self.event("Failed", f"{pod.name}: {reason or 'deleted'}")
         self.tell(pod, Change.UPDATED)
 
     def tell(self, pod: Pod, change: Change) -> None:

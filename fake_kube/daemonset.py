@@ -14,7 +14,8 @@ WAKE_LAG = 0.04
 
 
 class DaemonSetController(Watcher):
-    """A replacement is made only when the old object is gone; a Deployment makes it before."""
+    """A replacement is made only when the old object is gone, from 1.27 on when it is Failed; a Deployment makes it
+    before."""
 
     def __init__(self, api: Api) -> None:
         self._api = api
@@ -69,7 +70,10 @@ class DaemonSetController(Watcher):
     # -- which nodes have one -----------------------------------------------------------------------------------
 
     def _pods(self, daemonset: DaemonSet, node: str) -> list[Pod]:
-        return [pod for pod in self._api.owned(daemonset.name) if pod.target == node]
+        pods = [pod for pod in self._api.owned(daemonset.name) if pod.target == node]
+        if self._api.kubernetes.ends_deleted_pods:
+            return [pod for pod in pods if not (pod.terminating and pod.phase is Phase.FAILED)]
+        return pods
 
     def _create(self, daemonset: DaemonSet, node: str) -> None:
         self._api.create_pod(daemonset, node)

@@ -286,7 +286,9 @@ class PodWorker:
     def terminate(self) -> None:
         """The object is being deleted: the process ends soon, and the object is removed later."""
         self._quiet()
-        if self.alive:
+        if self._api.kubernetes.ends_deleted_pods:
+            self._timers.later(self._api.draw("process dies"), partial(self._fail, self.pod.pod_reason))
+        elif self.alive:
             self._timers.later(self._api.draw("process dies"), self._kill)
         self._timers.later(self._api.draw("object goes"), self._gone)
 
@@ -299,12 +301,12 @@ class PodWorker:
         """A restarted kubelet refuses the pod, as its node's labels do not match any more."""
         self._quiet()
         self._api.event("NodeAffinity", f"{self.pod.name}: Predicate NodeAffinity failed")
-        self._timers.later(self._api.draw("refused pod fails"), self._fail)
+        self._timers.later(self._api.draw("refused pod fails"), partial(self._fail, "NodeAffinity"))
 
-    def _fail(self) -> None:
+    def _fail(self, reason: str) -> None:
         self._kill()
         self._set_ready(False)
-        self._api.fail_pod(self.pod, "NodeAffinity")
+        self._api.fail_pod(self.pod, reason)
 
     def _quiet(self) -> None:
         self._timers.cancel_all()

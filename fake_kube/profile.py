@@ -14,6 +14,8 @@ class KubernetesProfile:
     ``logarithmic_rank``: ages in the victim ranking are compared by powers of two and ties are a coin toss.
     ``random_first_probe``: the first probe of every new pod waits 0 to one period; else only after a kubelet start.
     ``keeps_ready``: a kubelet that restarts leaves pods as Ready as they were (kubernetes/kubernetes#134746).
+    ``ends_deleted_pods``: a deleted pod is Failed as soon as its processes have ended (kubernetes/kubernetes#115331),
+    and from then on neither the scheduler nor a DaemonSet waits for it.
     """
 
     version: tuple[int, int]
@@ -22,6 +24,7 @@ class KubernetesProfile:
     random_first_probe: bool
     daemonset_surge: bool
     keeps_ready: bool = False
+    ends_deleted_pods: bool = False
 
 
 def kubernetes_profile(version: tuple[int, int]) -> KubernetesProfile:
@@ -29,7 +32,7 @@ def kubernetes_profile(version: tuple[int, int]) -> KubernetesProfile:
     if version[0] != 1 or not 20 <= version[1] < 100:
         raise ValueError(f"no profile for Kubernetes {'.'.join(map(str, version))}: 1.20 or later is modelled")
     late = version >= (1, 22)
-    return KubernetesProfile(version, late, late, version < (1, 21), late, version >= (1, 35))
+    return KubernetesProfile(version, late, late, version < (1, 21), late, version >= (1, 35), version >= (1, 27))
 
 
 class ScriptGeneration(Enum):

@@ -24,7 +24,8 @@ class Scheduler(Watcher):
             self._forget(pod)
             self._wake("scheduler retries after removal")
         elif change is Change.UPDATED and pod.phase is Phase.FAILED:
-            self._wake("scheduler retries after removal")
+            is_deleted = pod.terminating and self._api.kubernetes.ends_deleted_pods
+            self._wake("scheduler binds successor" if is_deleted else "scheduler retries after removal")
 
     def node_changed(self, node: Node, change: Change) -> None:
         self._wake("scheduler retries after label")

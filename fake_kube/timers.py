@@ -89,6 +89,8 @@ DELAYS = MappingProxyType(
         "scheduler binds": (0.1, 0.5),
         "scheduler retries after label": (0.12,),
         "scheduler retries after removal": (0.1, 1.0, 2.5, 4.0, 6.0),
+        # from 1.27 on, after the old pod has ended: 0.3 s on kind with 1.34.3; 1.34.0's scheduler alone needs 0.02-0.17 s
+        "scheduler binds successor": (0.3, 0.06),
         # container up 0.5-2 s after it was bound
         "container starts": (1.0, 0.5, 2.0),
         # dead 0.2-1.3 s after the delete, object gone after 8.3 s (median), 13 s (90 %), 23-65 s (8 of 105)
@@ -122,7 +124,7 @@ DELAYS = MappingProxyType(
 """Seconds that things take: measured values, the first of each row being the usual one.
 
 A row's values are drawn by a named choice, so that a schedule decides them; they come from a kind cluster of Kubernetes
-1.20.2 with two cores (docs/facts.md)."""
+1.20.2 with two cores, unless a row names another release (docs/facts.md)."""
 
 
 def draw(choices: Choices, name: str) -> float:

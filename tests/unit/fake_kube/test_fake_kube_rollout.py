@@ -41,6 +41,32 @@ def test_never_more_than_one_pod_is_missing() -> None:
         assert sum(pod.ready for pod in lab.active()) >= 2
 
 
+@pytest.mark.parametrize(("version", "is_early"), [((1, 26), False), ((1, 27), True)])
+@pytest.mark.parametrize("app", ["ovn-central", "ovs"])
+def test_from_1_27_on_a_successor_does_not_wait_for_the_old_object(
+    version: tuple[int, int], is_early: bool, app: str
+) -> None:
+    lab = Lab(version=version)
+    lab.central()
+    lab.ovs()
+    old = lab.on("A", app)
+    lab.cluster.delete_pod(old.name)
+    lab.clock.wait(lambda: not old.running)
+    waited = lab.clock.wait(lambda: any(pod.node == "A" for pod in lab.active(app)))
+    assert (waited <= 0.31, old.name in lab.cluster.pods, old.phase is Phase.FAILED) == (is_early,) * 3
+
+
+def test_recreate_makes_no_pod_before_the_last_old_one_is_gone() -> None:
+    lab = central()
+    recreate = {"spec": {"strategy": {"type": "Recreate", "rollingUpdate": None}}}
+    lab.cluster.store.patch("Deployment", lab.cluster.namespace, "ovn-central", recreate)
+    lab.set_ips("new")
+    lab.clock.wait(lambda: lab.nodes_of("new"))
+    assert {pod.env["NODE_IPS"] for pod in lab.pods()} == {"new"}
+    lab.wait_rolled()
+    assert lab.nodes_of("new") == "ABC"
+
+
 def test_new_object_is_there_at_once_and_pending_until_the_old_object_is_gone() -> None:
     lab = central("CBA")
     old = lab.on("A")
