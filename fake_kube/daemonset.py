@@ -11,6 +11,8 @@ from fake_kube.runtime import Timer
 from fake_kube.timers import WorkQueue
 
 WAKE_LAG = 0.04
+TEMPLATES = "deprecated.daemonset.template.generation"
+"""Each DaemonSet has this annotation, and Kube-OVN's chart relies on there being one (templates/_helpers.tpl)."""
 
 
 class DaemonSetController(Watcher):
@@ -32,7 +34,11 @@ class DaemonSetController(Watcher):
             spec = {**spec, "updateStrategy": {**strategy, "rollingUpdate": rolling}}
         limits = {"maxSurge": 0, "maxUnavailable": 0 if rolling.get("maxSurge") else 1}
         spec = templates.checked(old, {"revisionHistoryLimit": 10} | spec, "updateStrategy", limits)
-        return {"status": {}, **new, "metadata": self._api.checked(new, self._api.deployments), "spec": spec}
+        meta = self._api.checked(new, self._api.deployments)
+        count = int(old["metadata"]["annotations"][TEMPLATES]) if old is not None else 0
+        count += old is None or spec["template"] != old["spec"]["template"]
+        notes = {**(meta.get("annotations") or {}), TEMPLATES: str(count)}
+        return {"status": {}, **new, "metadata": {**meta, "annotations": notes}, "spec": spec}
 
     def workload_changed(self, workload: Workload, change: Change) -> None:
         if isinstance(workload, DaemonSet) and change is not Change.REMOVED:

@@ -228,7 +228,8 @@ class FakeKubernetes(ClusterExecutor, Generic[R]):
 
 
 def running_env(kube: Cluster, kind: str, name: str) -> dict[str, str]:
-    """The environment that the Ready pods of a workload see now; with none Ready, what a new pod would get."""
-    workload = kube.workload(kind, name)
+    """The environment that the Ready pods of a workload see now; with none Ready, what a new pod would get. It is
+    empty if somebody has deleted the workload."""
+    workload = (kube.deployments if kind == "Deployment" else kube.daemonsets).get(name)
     ready = (pod for pod in kube.pods.values() if pod.controller == name and pod.ready and not pod.terminating)
-    return dict(next(ready, workload).env)
+    return dict(next(ready, workload).env) if workload is not None else {}

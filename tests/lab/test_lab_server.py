@@ -72,6 +72,13 @@ def test_the_token_of_an_account_has_the_rights_of_its_roles(lab: Lab) -> None:
     assert [(act.verb, act.resource) for _, act in lab.server.access.refused][-1] == ("delete", "deployments")
 
 
+def test_a_lab_goes_on_without_the_workloads_of_its_client(lab: Lab) -> None:
+    for path in ("deployments/kube-ovn-controller", "daemonsets/ovs-ovn"):
+        assert ask(lab, f"/apis/apps/v1/namespaces/kube-system/{path}", "DELETE")[0] == 200
+    lab.server.do(lambda: lab.server.times.skip(30.0))
+    assert ask(lab, DEPLOYMENT)[0] == 200
+
+
 def test_the_command_ends_as_its_command_does(tmp_path: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path))
     monkeypatch.setenv("OVNSWAP_CONTEXT", "production")

@@ -116,6 +116,7 @@ EVICT = Asked("POST", f"{CORE}/pods/p1/eviction?dryRun=All", {"metadata": {"name
 COUNTS = Asked(
     "GET", f"{BUDGETS}/b", shows="{.status.currentHealthy} {.status.desiredHealthy} {.status.disruptionsAllowed}"
 )
+AGENT = deployment("agent") | {"kind": "DaemonSet"}
 STRICT = "?fieldValidation=Strict"
 REQUESTS: dict[str, tuple[Asked, ...]] = {
     "names": (
@@ -234,6 +235,7 @@ REQUESTS: dict[str, tuple[Asked, ...]] = {
         Asked("GET", f"{APPS}/web/scale", shows="{.spec}{.status}"),
         Asked("PATCH", f"{APPS}/web/scale", {"spec": {"replicas": 2}}, "merge"),
         Asked("GET", f"{APPS}/web", shows="{.status.replicas}"),
+        Asked("POST", APPS.replace("deployments", "daemonsets"), AGENT, shows="{.metadata.annotations}"),
         Asked("DELETE", f"{APPS}/web", {"propagationPolicy": "Orphan"}),
         Asked("GET", f"{APPS}/web"),
         Asked("GET", f"{CORE}/pods?labelSelector=app=web", shows="{.items[*].metadata.labels.app}"),
