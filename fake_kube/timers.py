@@ -89,7 +89,7 @@ DELAYS = MappingProxyType(
         "scheduler binds": (0.1, 0.5),
         "scheduler retries after label": (0.12,),
         "scheduler retries after removal": (0.1, 1.0, 2.5, 4.0, 6.0),
-        # from 1.27 on, after the old pod has ended: 0.3 s on kind with 1.34.3; 1.34.0's scheduler alone needs 0.02-0.17 s
+        # from 1.27 on, after the old pod has ended: 0.3 s on kind (1.34.3), 0.02-0.17 s without kubelets (1.34.0)
         "scheduler binds successor": (0.3, 0.06),
         # container up 0.5-2 s after it was bound
         "container starts": (1.0, 0.5, 2.0),
