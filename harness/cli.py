@@ -50,7 +50,7 @@ GROUPS = {
         "lock": "See, or take back, the lock that a run holds on a cluster.",
     },
     "Check runbooks and scripts": {
-        "lint": "Say what is wrong with a runbook, without running it.",
+        "lint": "Say what is wrong with a runbook, line by line.",
         "gate": "Pass or fail procedures and runbooks, for CI.",
         "init": "Write a first scenario and a workflow for the gate into a repository.",
     },

@@ -7,22 +7,27 @@ import os
 import re
 import time
 from collections.abc import Callable, Iterable, Sequence
-from contextlib import nullcontext, suppress
+from contextlib import nullcontext
 from dataclasses import asdict, dataclass, replace
 from functools import partial
 from pathlib import Path
+from typing import Any
 
 from harness.cluster.spec import ClusterSpec
 from harness.commands.output import say
 from harness.commands.programs import VERDICTS
+from harness.commands.run_findings import Again, book_of, cause, findings, never_ends
+from harness.console.requests import Asked
 from harness.errors import BadInput, ExitCode
 from harness.gate.cluster_matrix import ClusterVariant
 from harness.gate.gate import Settings
-from harness.gate.subject import Subject, certain
+from harness.gate.subject import Subject
 from harness.gate.verdict import LONGEST_STALL, GateResult, Refused, StageResult, fails, figures, ways
 from harness.lab_api import sandbox
-from harness.lab_api.scripts import Ran, home_of, run
-from harness.lint import LINES, WAITS, Finding
+from harness.lab_api.program import hides_nodes, home_of, named_nodes
+from harness.lab_api.scripts import Ran, run
+from harness.lint import CAUSES, LINES, Finding
+from harness.lint.rules import FAILS, UNTRIED
 from harness.procedures.wanted import Wanted
 from harness.rehearsal import fault_catalogue
 from harness.rehearsal.case import Case, PlannedFault, Position
@@ -30,6 +35,7 @@ from harness.rehearsal.single_run import RunSummary
 from harness.rehearsal.verdict import Verdict
 from harness.report.data import dump
 from harness.report.rehearsal import story_lines, summary_data
+from harness.runbook import Runbook
 from harness.search.fault_plans import in_rounds
 from harness.search.receipt import FIRST_ROUND, SPOKEN, extent_of
 from harness.search.rehearse import Words
@@ -52,6 +58,7 @@ NO_PROGRAM = re.compile(
 NOT_INSTALLED = re.compile(r"(?m)^/script/.*: command not found$")
 MISSING = re.compile(rf"{NO_PROGRAM.pattern}|.*(\(NotFound\)|the path \".*\" does not exist).*")
 """Printed by a script that needs something which a lab does not have. Without a program harm says nothing."""
+DOCS = "docs/runbooks.md"
 CALM = 5
 """Clusters on which a program is run for the gate without a fault: all but the first with drawn delays."""
 RUNS = 12
@@ -124,29 +131,27 @@ def gated(subject: Subject, settings: Settings) -> GateResult:
     about = subject.arguments, others, subject.data
     tried = rehearse(Path(subject.file), first, left, budget, settings.jobs, *about, stopped=settings.stopped)
     refused = tuple(dict.fromkeys(one for ran in tried.all_runs for one in ran.refused))
-    lacks = NO_PROGRAM if tried.calm.harm else MISSING
-    if missing := (NOT_INSTALLED if refused else lacks).search(tried.calm.output):
-        raise BadInput(f"the lab lacks something that {subject.file} needs", why=missing[0].strip())
+    _check_lab(subject, tried.calm, refused=bool(refused))
     made = [("calm", first, tried.calm), *(("calm", *one) for one in tried.others)]
     made += [("faults", replace(first, hits=(hit,)), ran) for hit, ran in tried.hurt]
     made = [one for one in made if not one[-1].stopped]
     runs = [(stage, shapes[replace(case, hits=())], _summary(case, ran)) for stage, case, ran in made]
     known = {summary.digest: ran for (_, _, summary), (_, _, ran) in zip(runs, made, strict=True)}
-    stories = [
-        replace(story, line=ran.line, recording=ran.judged.recording)
-        for story in ways(runs)
-        for ran in [known[story.shortest.digest]]
-    ]
-    findings: tuple[Finding, ...] = ()
-    with suppress(BadInput):
-        findings = tuple(certain(subject.data, subject.file))
-    waits = dict.fromkeys(ran.waits for _, ran in tried.hurt if ran.waits and not ran.faults)
-    findings += tuple(endless(subject, line) for line in waits)
+    stories, found = [], tuple[Finding, ...]()
+    for story in ways(runs):
+        ran, case = known[story.shortest.digest], story.shortest.case
+        asked = ran.blamed if case.hits else cause(subject, case.spec, ran, _again(subject, case, settings.stopped))
+        where = asked or Asked(0.0, "", "")
+        stories.append(replace(story, line=where.line, file=where.file, recording=ran.judged.recording))
+    if not tried.stopped:
+        found = findings(subject, first.spec, tried.calm, _again(subject, first, settings.stopped))
+    waits = [never_ends(subject, ran.last) for _, ran in tried.hurt if ran.last and ran.waits and not ran.faults]
+    found = tuple({(one.rule, one.file, one.line, one.seen): one for one in (*found, *filter(None, waits))}.values())
     partial = "" if len(tried.hurt) == tried.total or stories else f"{len(tried.hurt)} of {tried.total} faults tried"
     return GateResult(
         subject=subject,
         digest=hashlib.sha256(subject.data).hexdigest()[:16],
-        findings=findings,
+        findings=found,
         shapes=tuple(dict.fromkeys(shape for _, shape, _ in runs)),
         unfit=(),
         stages=tuple(_stage(runs, name, words, whole=not partial) for name, words in STAGES.items()),
@@ -161,11 +166,47 @@ def gated(subject: Subject, settings: Settings) -> GateResult:
     )
 
 
-def endless(subject: Subject, line: int) -> Finding:
-    """``line`` waits for a node that is lost for good. It does no harm, but somebody has to end it."""
-    level, why = LINES[WAITS]
-    text = subject.data.decode(errors="replace").splitlines()[line - 1].strip()
-    return Finding(WAITS, level, subject.file, line, text, why, "docs/runbooks.md", "add --timeout=600s, or a last try")
+def _again(subject: Subject, case: Case, stopped: Callable[[], bool] = never) -> Again:
+    """How ``case`` is run once more."""
+    options: dict[str, Any] = {"arguments": subject.arguments, "moved": case.moved, "data": subject.data}
+    return lambda spec, last: run(Path(subject.file), spec, (), case.seed, stopped, last=last, **options)
+
+
+def linted(subject: Subject) -> tuple[Runbook, list[Finding]]:
+    """For lint: the procedure of a program as one run without a fault shows it, and what is wrong with it.
+
+    Raises :class:`BadInput` for what can't be run here, or changes nothing.
+    """
+    case = case_of(Path(subject.file), subject.base, None, subject.arguments)
+    calm = _one(Path(subject.file), subject.arguments, subject.data, case, never)
+    _check_changes(Path(subject.file), calm)
+    _check_lab(subject, calm, refused=bool(calm.refused))
+    found = [*findings(subject, case.spec, calm, _again(subject, case))]
+    for one in (one for one in calm.refused if one.changes or one.decides):
+        level, why = LINES[UNTRIED]
+        fix = "try it on a cluster that may break"
+        found.append(Finding(UNTRIED, level, one.file or subject.file, one.line or 1, one.what, why, DOCS, fix))
+    if (wrong := calm.faults or (calm.stall or ())[1:]) and not any(one.rule in CAUSES for one in found):
+        asked = cause(subject, case.spec, calm, _again(subject, case)) or Asked(0.0, "", "")
+        seen, fix = f"{asked.typed}: {wrong[0]}", f"ovnswap rehearse {subject.file} --as-is --calm tells how"
+        why = "a run without any fault went wrong"
+        found.append(Finding(FAILS, LINES[FAILS][0], asked.file or subject.file, asked.line or 1, seen, why, DOCS, fix))
+    book = book_of(subject, calm) or Runbook(subject.file, "run", 1, calm.first.nodes[0], (), ())
+    return replace(book, changes=len(calm.changes)), sorted(found, key=lambda one: (one.file, one.line))
+
+
+def _check_lab(subject: Subject, calm: Ran, *, refused: bool) -> None:
+    """Raises :class:`BadInput` if the program needs something that a lab does not have."""
+    if missing := (NOT_INSTALLED if refused else NO_PROGRAM if calm.harm else MISSING).search(calm.output):
+        raise BadInput(f"the lab lacks something that {subject.file} needs", why=missing[0].strip())
+
+
+def _check_changes(path: Path, calm: Ran) -> None:
+    """Raises :class:`BadInput` if the program has changed nothing, and that says nothing about it."""
+    if not calm.changes and (calm.code or not calm.faults):
+        why = " ".join(calm.output.split())[-200:] or "it printed nothing"
+        todo = "name its arguments, if it has any, behind --"
+        raise BadInput(f"{path} changes nothing here: exit code {calm.code}", why=why, todo=todo)
 
 
 def _summary(case: Case, ran: Ran) -> RunSummary:
@@ -177,8 +218,17 @@ def _summary(case: Case, ran: Ran) -> RunSummary:
 
 
 def case_of(path: Path, spec: ClusterSpec, seed: int | None, arguments: Sequence[str]) -> Case:
-    """The script on the cluster that it is written for, or else on ``spec``."""
-    home = home_of(path, spec, arguments)
+    """The script on the cluster that it is written for, or else on ``spec``. Names that its text hides in variables are
+    learnt by running it: up to the first node that the lab lacks, and again on a lab with that node."""
+    home, typed = home_of(path, spec, arguments), list[str]()
+    for _ in range(6 if not spec.nodes and hides_nodes(path, home) else 0):
+        ran = run(path, home, arguments=arguments, last=99)
+        said = [text for one in (*ran.calls, *ran.changes) for text in (one.typed, one.what)]
+        lacking = {*named_nodes(said)} - {*home.node_names()}
+        typed += [text for text in said if {*named_nodes([text])} & {*lacking, *named_nodes(typed)}]
+        before, home = home, home_of(path, spec, arguments, typed) if lacking else home
+        if home == before:
+            break
     if home is not spec:
         say(f"on a cluster as {path.name} names it: {', '.join(home.node_names())}")
     return Case(SCRIPT, home, seed=seed)
@@ -229,18 +279,15 @@ def rehearse(
     until = began + budget if budget else float("inf")
     with stopping() if stopped is None else nullcontext(stopped) as stop:
         calm = _one(path, arguments, data, case, stop)
-        changes = len(calm.changes)
-        if not changes and (calm.code or not calm.faults) and not stop():
-            said = " ".join(calm.output.split())[-200:]
-            why, todo = said or "it printed nothing", "name its arguments, if it has any, behind --"
-            raise BadInput(f"{path} changes nothing here: exit code {calm.code}", why=why, todo=todo)
+        if not stop():
+            _check_changes(path, calm)
         say(f"calm: {_words(calm)}")
 
         def made(cases: Iterable[Case]) -> list[tuple[Case, Ran | None]]:
             return [*campaign(partial(_one, path, arguments, data), cases, jobs or os.cpu_count() or 1, stop, until)]
 
         elsewhere = [(one, ran) for one, ran in made([] if calm.faults else others) if ran is not None]
-        known = places(case.spec, changes, case.seed)
+        known = places(case.spec, len(calm.changes), case.seed)
         chosen = known[: runs if runs is not None or budget else RUNS]
         if calm.faults or (others and calm.stall) or any(ran.faults or ran.stall for _, ran in elsewhere):
             chosen = []

@@ -18,7 +18,7 @@ from harness.cluster.spec import TODAY, ClusterSpec
 from harness.collect import is_cluster_file
 from harness.commands import programs, twin
 from harness.commands.at_least import at_least_option, enough
-from harness.commands.lint import check_alone, read_file
+from harness.commands.lint import check_alone, read_file, say_left_out
 from harness.commands.options import details_option, from_option, output_options, shared_option
 from harness.commands.output import check_writable, say, write
 from harness.commands.programs import Program
@@ -160,12 +160,7 @@ def gate(context: click.Context, /, subjects: tuple[str, ...], base: str | None,
     if values["mutants"]:
         context.exit(measured(subjects, base, values, form, path))
     given = [_given(name, values, home) for name in subjects]
-    replaces = any(one.file and one.verb == "replace" for file in given for one in file.subjects)
-    old = (
-        _given(base, {**values, "verb": values["verb"] or ("replace" if replaces else "all")}, home)
-        if base is not None
-        else None
-    )
+    old = _given(base, {**values, "verb": values["verb"] or "all"}, home) if base is not None else None
     found: list[GateResult] = []
     with stopping() as stop:
         settings = replace(settings, stopped=stop)
@@ -245,10 +240,12 @@ def _given(name: str, values: dict[str, Any], home: ClusterSpec | None) -> _Give
     try:
         subjects = _subjects(name, values, home)
     except BadInput as error:
-        none = " is no runbook: " in str(error) and not (runs and _calls_others(name))
-        if none or "`ovnswap plan` wrote" in str(error) or not (runs or " not understood" in str(error)):
+        none = " is no runbook: " in str(error) and not (runs and programs.calls_others(name))
+        is_typed = " not understood" in str(error) or runbook.AIMLESS in str(error)
+        if none or "`ovnswap plan` wrote" in str(error) or not (runs or is_typed):
             raise
         unread = error
+    runs = runs or any(one.typed for one in subjects)
     data, arguments = read_file(name) if unread or runs else b"", values["arguments"]
     why = programs.unavailable() if unread or runs else ""
     if why and values["sandbox"]:
@@ -262,15 +259,6 @@ def _given(name: str, values: dict[str, Any], home: ClusterSpec | None) -> _Give
         arguments = (values["node"],)
     program = Subject(name, "run", "script", name, 1, data, base=_where(values, home), froms=tuple(values["froms"]))
     return _Given(subjects, replace(program, arguments=arguments), unread=unread)
-
-
-def _calls_others(name: str) -> bool:
-    """Whether a program names files beside it, so that what it does may stand there."""
-    if programs.unavailable():
-        return False
-    from harness.lab_api.scripts import beside
-
-    return bool(beside(Path(name), read_file(name).decode(errors="replace")))
 
 
 def _where(values: dict[str, Any], home: ClusterSpec | None) -> ClusterSpec:
@@ -400,6 +388,7 @@ def _subjects(text: str, values: dict[str, Any], home: ClusterSpec | None = None
             raise BadInput(f"{text} has no procedure to {verb} a node", todo="leave --verb out")
         return found
     data = read_file(text, f", or one of ours: {', '.join(VERBS)}")
+    say_left_out(data, text)
     if not values["verb"]:
         with reading(text):
             check_alone(data, text, LABEL[0])

@@ -1,7 +1,8 @@
-"""``ovnswap lint``: what is wrong with a runbook, without running it."""
+"""``ovnswap lint``: what is wrong with a runbook."""
 
 from __future__ import annotations
 
+import re
 from collections.abc import Sequence
 from contextlib import suppress
 from pathlib import Path
@@ -12,19 +13,21 @@ import click
 from harness import executors, runbook
 from harness.cluster import ClusterView
 from harness.cluster.spec import ClusterSpec
-from harness.commands.help_text import SectionCommand
+from harness.commands import programs
 from harness.commands.options import files_argument, output_options, source_options
 from harness.commands.output import check_writable, say, write
 from harness.commands.runbooks import lab_for
 from harness.commands.source import ClusterSource, say_assumptions
 from harness.commands.verbs import check_subject
 from harness.errors import BadInput, ExitCode, reading
-from harness.gate.subject import as_book, other_member_leads
+from harness.gate.subject import Subject, as_book, other_member_leads
 from harness.lint import ERROR, NOTE, Finding
 from harness.lint import lint as judge
+from harness.lint.rules import UNCLEAR
 from harness.report import data
 from harness.report import lint as report
-from harness.runbook import Runbook
+from harness.runbook import AIMLESS, Runbook
+from harness.runbook.markdown_page import rollback
 from harness.runbook.source_file import LONGEST
 
 
@@ -40,6 +43,12 @@ def read_file(name: str, instead: str = "") -> bytes:
         todo = f"`ovnswap rehearse {name}` tries it; `ovnswap plan ... -f plan.md` writes a page that can be read"
         raise BadInput(f"{name} is a saved plan, not a runbook", todo=todo)
     return content
+
+
+def say_left_out(content: bytes, name: str) -> None:
+    """Name the chapter of a page that is not judged."""
+    if not programs.is_program(name) and (lines := rollback(content.decode(errors="replace"))):
+        say(f"note: {name}:{lines[0]}: the rollback is not judged; to have it judged, give it a file of its own")
 
 
 def check_alone(content: bytes, name: str, label: str) -> None:
@@ -103,7 +112,7 @@ def _on(
     return [(book, cluster.view) for book in books]
 
 
-@click.command(cls=SectionCommand)
+@click.command(cls=programs.RunsPrograms)
 @click.argument("file", metavar="RUNBOOK")
 @files_argument
 @click.option("--node", default="", metavar="NAME", help="The node that it is about, where its own is an example's.")
@@ -117,7 +126,7 @@ def _on(
 @source_options
 @click.pass_context
 def lint(context: click.Context, /, file: str, node: str, verb: str | None, strict: bool, **values: Any) -> None:
-    """Say what is wrong with RUNBOOK (Markdown, a copied page, a shell script) without running it.
+    """Say what is wrong with RUNBOOK (a page, a script). A program that can't be read is run in a sandbox.
 
     Each finding has an id, a line, the reason, and what to write instead. Exit codes: 0 no errors, 1 errors (with
     --strict: or warnings), 2 no runbook, or nothing says which node it is about.
@@ -127,8 +136,9 @@ def lint(context: click.Context, /, file: str, node: str, verb: str | None, stri
     content = read_file(file)
     check_subject(content, file, "lint RUNBOOK")
     source = ClusterSource.of(context, values)
+    say_left_out(content, file)
     with reading(file):
-        books, found = _judged(context, source, content, file, node, verb)
+        books, found = _read_or_run(context, source, content, file, node, verb)
     if form == "json":
         write(data.dump(report.as_data(books, found)), path)
     elif form == "sarif":
@@ -137,6 +147,45 @@ def lint(context: click.Context, /, file: str, node: str, verb: str | None, stri
         write("\n".join(report.lines(books, found)), path)
     if any(one.level == ERROR or (strict and one.level != NOTE) for one in found):
         context.exit(ExitCode.FAILED)
+
+
+def _read_or_run(
+    context: click.Context, source: ClusterSource, content: bytes, file: str, node: str, verb: str | None
+) -> tuple[list[Runbook], list[Finding]]:
+    """What reading finds; for a program that can't be read whole, what a run in a sandbox does, if there can be one."""
+    books, found, unread = list[Runbook](), list[Finding](), None
+    try:
+        books, found = _judged(context, source, content, file, node, verb)
+    except BadInput as error:
+        unread = error
+    arguments = context.meta[programs.ARGUMENTS] or (node,) * bool(node and re.search(rb"\$\{?1\b", content))
+    said, is_program = str(unread), programs.is_program(file)
+    if unread is None:
+        unclear = [one.fix for one in found if one.rule == UNCLEAR]
+        runs = is_program and bool(unclear) and not any(" KiB" in fix for fix in unclear)  # it would fill the memory
+    elif " is no runbook: it has no" in said or " is no runbook: it only" in said:
+        runs = is_program and programs.calls_others(file)
+    elif is_program:
+        runs = bool(re.search(rf"understood|is a program|no command kicks|{AIMLESS}", said) or arguments)
+    else:
+        runs = AIMLESS in said and " not understood" not in said
+    if (
+        runs
+        and (source.files or source.backend == "sim")
+        and not (programs.to_fill_in(content) or programs.unavailable())
+    ):
+        from harness.commands import as_is, twin
+
+        try:
+            base = twin.lab_of(context, source)
+            book, found = as_is.linted(Subject(file, "run", "script", file, 1, content, base=base, arguments=arguments))
+            return [book], found
+        except BadInput as error:
+            if " is no runbook: " not in said or "changes nothing here: exit code 0" not in str(error):
+                say(f"read, not run: {error}")
+    if unread is not None:
+        raise unread
+    return books, found
 
 
 def _judged(

@@ -45,7 +45,7 @@ def score(subject: Subject, settings: Settings, tell: Callable[[tuple[MutantResu
     healthy = run(path, case.spec, arguments=subject.arguments)
     if healthy.faults or not healthy.changes:
         raise BadInput(f"{path} has no run in order", why=healthy.faults[0] if healthy.faults else "it changes nothing")
-    lines = sorted({one.lines[0] for one in healthy.changes if one.lines})
+    lines = sorted({one.line for one in healthy.changes if one.line and not one.file})
     todo = [*mutants(subject.data, lines, NOTHING.get(command_of(path, subject.data.decode(errors="replace"))[0], ""))]
     found = list[MutantResult]()
     chosen = todo[:: max(1, len(todo) // (settings.runs or len(todo)))][: settings.runs]

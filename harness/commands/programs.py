@@ -12,7 +12,7 @@ import click
 
 from harness.commands.help_text import SectionCommand
 from harness.errors import ExitCode
-from harness.runbook.source_file import command_of
+from harness.runbook.source_file import LONGEST, command_of
 from harness.util import extras
 
 VERDICTS = {
@@ -41,8 +41,19 @@ def overall(codes: Iterable[ExitCode]) -> ExitCode:
 
 def is_program(name: str) -> bool:
     """Whether the file ``name`` is run, and not typed from."""
-    path = Path(name)
-    return path.is_file() and bool(command_of(path, path.read_bytes()[:200].decode(errors="replace")))
+    if not Path(name).is_file():
+        return False
+    with Path(name).open("rb") as file:
+        return bool(command_of(Path(name), file.read(LONGEST).decode(errors="replace")))
+
+
+def calls_others(name: str) -> bool:
+    """Whether a program that can be run names files beside it, so that what it does may stand there."""
+    if unavailable():
+        return False
+    from harness.lab_api.program import called
+
+    return bool(called(Path(name), Path(name).read_text(encoding="utf-8", errors="replace"))[1])
 
 
 def to_fill_in(data: bytes) -> str:

@@ -22,8 +22,8 @@ SHELLS_OF_NODES = "ovnswap-nodes"
 """A namespace that is nowhere listed: its pods are the nodes' own shells, for the program ssh of a lab."""
 
 
-Called = tuple[str, tuple[int, ...]]
-"""What a script calls, and the lines from which, the innermost first."""
+Called = tuple[str, tuple[int, ...], tuple[str, ...]]
+"""What a script calls, and from which lines of which files, the innermost first."""
 
 
 class NotRunning(Exception):
@@ -37,7 +37,7 @@ class Containers:
     script has called last, and the lines from which), and the cluster's time.
     """
 
-    def __init__(self, cluster: LabCluster, times: Times, called: Callable[[], Called] = lambda: ("", ())) -> None:
+    def __init__(self, cluster: LabCluster, times: Times, called: Callable[[], Called] = lambda: ("", (), ())) -> None:
         self.unknown: dict[str, dict[Called, float]] = {}
         self._called = called
         self._cluster = cluster

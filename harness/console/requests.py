@@ -149,7 +149,8 @@ class Wanted:
 @dataclass(frozen=True, slots=True)
 class Asked:
     """A request that changed something, or ran a command. ``at``: cluster seconds; ``by``: kubectl's own word for the
-    command, or the client's name; ``typed``: what a script called for it, and ``lines`` where, the innermost first."""
+    command, or the client's name; ``typed``: what a script called for it, and ``lines`` where, the innermost first,
+    each in the one of ``files`` at its place; without these in the script itself."""
 
     at: float
     what: str
@@ -158,6 +159,15 @@ class Asked:
     """Which change it is, from 1; 0 for a command that only looks."""
     typed: str = ""
     lines: tuple[int, ...] = ()
+    files: tuple[str, ...] = ()
+
+    @property
+    def line(self) -> int:
+        return self.lines[0] if self.lines else 0
+
+    @property
+    def file(self) -> str:
+        return self.files[0] if self.files else ""
 
 
 class Requests:

@@ -8,10 +8,12 @@ import shlex
 from functools import partial
 
 from fake_kube.objects import uid
+from harness.cluster.addresses import split_list
 from harness.cluster.faults import Fault, FaultKind, FaultPlan, TimedFault
 from harness.console.cluster import LabCluster
 from harness.console.shell import Call, Program, Unknown
 from harness.console.tools import parted
+from harness.steps import UpgradeChart
 
 BOOTS = 60.0
 """Cluster seconds without power when a machine restarts."""
@@ -73,7 +75,20 @@ def services(cluster: LabCluster, node: str) -> dict[str, Program]:
 
     address = next(machine.address for machine in cluster.machines if machine.name == node)
     ends = dict.fromkeys(("reboot", "shutdown", "poweroff", "halt", "init"), reboot)
-    return {"systemctl": systemctl, "crictl": crictl, "ip": partial(_ip, address), **ends}
+    others = {"helm": partial(_helm, cluster), "ip": partial(_ip, address)}
+    return {"systemctl": systemctl, "crictl": crictl, **others, **ends}
+
+
+async def _helm(cluster: LabCluster, call: Call) -> int:
+    """``helm upgrade`` of Kube-OVN's chart, which writes the lists and the replicas anew."""
+    text = " ".join(call.words)
+    if "upgrade" not in call.words or "ovn" not in text or re.search(r"(?i)\b(images?|tag)\b", text):
+        raise Unknown(f"helm {text}: not in this lab (an upgrade of Kube-OVN's chart with MASTER_NODES is)")
+    given = [("", ""), *re.findall(r"MASTER_NODES=(\{.*?\}|(?:\\,|[^\s,])*)(,[^\s=,]+(?![^\s,]))?", text)][-1]
+    if given[1]:  # helm, pkg/strvals/parser.go
+        return call.fail(f'failed parsing --set data: key "{given[1][1:]}" has no value')
+    UpgradeChart(split_list(given[0].strip("{}").replace("\\,", ","))).act(cluster, cluster.view())
+    return 0
 
 
 async def _ip(own: str, call: Call) -> int:

@@ -30,6 +30,7 @@ from harness.rehearsal import rebind
 from harness.rehearsal.case import Case
 from harness.rehearsal.lab_setup import opened
 from harness.runbook import Runbook, Written, WrittenFor
+from harness.runbook.untried import UNPLACED
 
 BY_NAME = re.compile(r"(guarded|documented)(?::(remove|add|replace))?")
 VERBS = {"guarded": ("remove", "add", "replace"), "documented": ("remove", "add", "replace")}
@@ -70,6 +71,8 @@ class Subject:
     froms: tuple[str, ...] = ()
     ends: int = 0
     """The line from which on the file can't be tried; 0 if all of it can."""
+    typed: bool = False
+    """Whether a lab may carry out the lines that can't be simulated, so that the page is better typed there."""
     arguments: tuple[str, ...] = ()
     """Of a program that is run."""
     example: WrittenFor | None = None
@@ -265,6 +268,8 @@ def _of_page(file: Subject, node: str) -> Iterator[Subject]:
         book = subject.read(view, subject.node or node or usual(one.verb, view))
         book.beginning()  # the error names the line that is not understood
         subject.ends = book.ends
+        by_hand = any(one.why == UNPLACED or re.search(r"\b(?:edit|vim?|nano)\b", one.text) for one in book.untried)
+        subject.typed = bool(book.untried) and not (by_hand or book.unclear or one.verb == "recover" or written[1:])
         yield subject
     if not written:
         runbook.read(file.data, file.file, file.view(file.usual))

@@ -26,6 +26,7 @@ _LOOKS = re.compile(
     r"|ip( -\S+)* (a|addr|address|l|link|r|route)( show\b.*|:|$)"
     r"|(ls|cat|df|du|ps|free|uname|hostname|head|tail|wc|stat|id|uptime|dmesg|ss|netstat|ping|dig|nslookup"
     r"|journalctl|pgrep|pidof)[ :]"
+    r"|helm (list|ls|status|get|history|search|show|template|diff)\b"
     r"|curl (?!(?i:.*(reset|reboot|restart|power|shutdown|stop|terminate|delete|patch|put\b)))"
 )
 """Commands that change nothing, whatever their answer. A message that curl sends to a chat is one of them."""

@@ -35,6 +35,9 @@ SHOWN = (
 )
 """What programs need of /etc; the rest of it may hold secrets."""
 
+MADE = ("/var/tmp", "/var/log", "/var/lock", "/var/run", "/var/backups", "/run/lock")
+"""Empty directories that scripts expect on any machine."""
+
 OUTSIDE = (
     *("aws", "az", "crictl", "ctr", "curl", "docker", "etcdctl", "gcloud", "govc", "halt", "ipmitool", "iptables"),
     *("kubeadm", "nerdctl", "nft", "openstack", "pdsh", "podman", "poweroff", "pssh", "reboot", "scp", "service"),
@@ -83,7 +86,7 @@ def _walls() -> list[str]:
         found += ["--ro-bind-try", path, path]
     for path in ("/root", "/tmp", "/var", "/run", "/script"):
         found += ["--size", str(MEMORY), "--tmpfs", path]
-    return [*found, "--proc", "/proc", "--dev", "/dev", "--dir", "/var/tmp"]
+    return [*found, "--proc", "/proc", "--dev", "/dev", *(word for path in MADE for word in ("--dir", path))]
 
 
 @dataclass(frozen=True, slots=True)
@@ -163,7 +166,9 @@ def _prepared(folder: Path) -> list[str]:
         settings = [f"{name}={value}" for name, value in ANSIBLE.items()] + ["PYTHONPATH=/lab/inside"] * bool(shown)
         texts["ansible-playbook"] = f'#!/bin/sh\n{" ".join(settings)} exec {shlex.quote(ansible)} "$@"\n'
     plugin = shutil.which(PLUGIN)
-    texts |= {name: own(name) for name in ("date", "kubectl", "sleep", "ssh", "sudo", *(() if plugin else (PLUGIN,)))}
+    texts |= {
+        name: own(name) for name in ("date", "helm", "kubectl", "sleep", "ssh", "sudo", *(() if plugin else (PLUGIN,)))
+    }
     texts |= dict.fromkeys(("cp", "ls", "mv", "ovsdb-tool", "rm"), own("typed_here"))
     texts |= dict.fromkeys(("lacking", *OUTSIDE), own("lacking"))
     install(texts, programs)
@@ -185,6 +190,8 @@ def _prepared(folder: Path) -> list[str]:
     found = ["--ro-bind", str(place), "/lab/inside", "--ro-bind", str(programs), "/lab/programs"]
     for name in (KUBECONFIG, "inventory"):
         found += ["--ro-bind", str(folder / name), f"/lab/{name}"]
+    for usual in ("/root/.kube/config", "/etc/kubernetes/admin.conf"):
+        found += ["--ro-bind", str(folder / KUBECONFIG), usual]
     for needed in dict.fromkeys((sys.base_prefix, kubectl, *shown)):
         if not needed.startswith("/usr/"):
             found += ["--ro-bind", needed, needed]

@@ -4,20 +4,18 @@ from __future__ import annotations
 
 import hashlib
 import math
-import os
 import re
-import shlex
 import shutil
 import time
-from collections.abc import Callable, Container, Iterator, Mapping, Sequence
+from collections.abc import Callable, Container, Iterator, Sequence
 from contextlib import closing, contextmanager, suppress
 from dataclasses import dataclass, field, replace
 from functools import partial
 from itertools import pairwise
 from pathlib import Path
 
-from harness import executors, runbook
-from harness.cluster import DATABASES, Database
+from harness import executors
+from harness.cluster import DATABASES, ClusterView, Database
 from harness.cluster.faults import ENDS, PROPERTIES, Fault, FaultKind, FaultPlan, TimedFault
 from harness.cluster.recording import Kind, Margin, Recording
 from harness.cluster.spec import ClusterSpec
@@ -29,8 +27,11 @@ from harness.executors.sim.executor import SimulatedExecutor
 from harness.gate.verdict import LONGEST_STALL, Refused
 from harness.lab_api import sandbox
 from harness.lab_api.driven import DrivenTimes
-from harness.lab_api.folders import KUBECONFIG, own
+from harness.lab_api.effects import Effects
+from harness.lab_api.folders import KUBECONFIG
 from harness.lab_api.practice import Judged, Practice, prepare
+from harness.lab_api.program import Program
+from harness.lab_api.program import home_of as home_of  # noqa: PLC0414
 from harness.lab_api.refused import judged as judged_refusal
 from harness.lab_api.server import ApiServer
 from harness.rehearsal.case import Case, PlannedFault, Position
@@ -38,10 +39,8 @@ from harness.rehearsal.fault_catalogue import named, other_end
 from harness.rehearsal.lab_setup import go_wrong, move
 from harness.rehearsal.single_run import RunSummary
 from harness.rehearsal.verdict import Verdict
-from harness.runbook import clusters, markdown_page
-from harness.runbook.places import EVERY, OWN
-from harness.runbook.source_file import Typed, command_of
 from harness.runbook.written_files import places
+from harness.steps import Step
 from harness.tape import Tape
 
 AGE = 300.0
@@ -59,15 +58,12 @@ INSTALL = {
     "PATH=$PATH:$PWD/ansible/bin",
     "make": "apt-get install make",
 }
-WORD = r"[\w-]{3,}"
+SHORT = 300.0
+"""Cluster seconds after which a run is ended that is only made to see what its first changes are."""
 TAKES = 1.0
 """Cluster seconds that a server needs at least to end."""
 GROUPS = ("masters", "master", "control_plane", "kube_control_plane", "kube_master", "ovn_central")
 """Of an Ansible inventory: those that have every member."""
-_HERE = re.compile(r"\b(kubectl|ssh)\b")
-"""Programs that the lab's nodes do not have: what is typed with them on a node works here, too."""
-READS = 15
-"""Cluster seconds that somebody who types a page's commands takes for each answer."""
 RECOVERS = 300.0
 """Cluster seconds in which pods may become Ready again when a fault is over."""
 LARGEST = 20_000
@@ -86,14 +82,19 @@ class Ran:
     hurt: bool
     stopped: bool
     """Whether it was ended because nobody waits for it any more: then nothing is wrong with it."""
+    first: ClusterView
+    """The cluster as it began."""
     leaderless: tuple[str, ...] = ()
     """The databases that had no leader when it began, or that it builds anew."""
     refused: tuple[Refused, ...] = ()
     """What the lab could not do for it."""
-    waits: int = 0
-    """The line that it waited at when it was ended; 0 if it ended by itself, or nobody knows."""
     misled: float = math.inf
     """When it first went on by an answer that no cluster gives: only what was wrong before counts."""
+    calls: tuple[Asked, ...] = ()
+    """Each kubectl and ssh that it called, once; ``last`` is the last of them."""
+    last: Asked | None = None
+    made: tuple[tuple[int, Step], ...] = ()
+    """Of a run without a fault: what its changes did, each with the change's number."""
 
     @property
     def faults(self) -> tuple[str, ...]:
@@ -148,13 +149,29 @@ class Ran:
         return tuple(sorted(told))
 
     @property
-    def line(self) -> int:
-        """From where the change was asked for that came before the first thing that is wrong; 0 if nothing tells."""
+    def lost_majority(self) -> bool:
+        return any(one.endswith("loses its majority") for one in self.faults)
+
+    @property
+    def waits(self) -> int:
+        """The line that it waited at when it was ended; 0 if it ended by itself, or nobody knows."""
+        return self.last.line if self.code is None and self.last is not None else 0
+
+    @property
+    def blamed(self) -> Asked | None:
+        """The last change before the first thing that is wrong; where only the script fails, its last command."""
         bad = [at for at, words in self.story if words.endswith(": no majority") and not self.leaderless]
         bad += [float(when[1]) for fault in self.faults if (when := re.match(r"\w+: (\d+) s: ", fault))]
         bad += [self.stall[0] + 2 * TAKES] if self.stall else []  # the next write waits
+        if self.code != 0 and not bad and self.last is not None and self.last.line:
+            return self.last
         before = [one for one in self.changes if one.at <= min(bad, default=math.inf) - TAKES]
-        return next((one.lines[0] for one in reversed(before or self.changes) if one.lines), 0)
+        return next((one for one in reversed(before or self.changes) if one.line), None)
+
+    @property
+    def line(self) -> int:
+        """Of :attr:`blamed`; 0 if nothing tells."""
+        return self.blamed.line if self.blamed is not None else 0
 
     def summary(self, case: Case) -> RunSummary:
         """The same as of a procedure's run."""
@@ -186,7 +203,7 @@ NO_MAJORITY = (None, *range(-9, 0))
 
 def said(asked: Asked) -> str:
     """A change in words."""
-    where = f"line {asked.lines[0]}: " if asked.lines else ""
+    where = f"line {asked.line}{asked.file and f' of {asked.file}'}: " if asked.line else ""
     return where + (asked.typed or f"{asked.what} by {asked.by}")
 
 
@@ -200,68 +217,6 @@ def _lasted(recording: Recording, spare: Container[int | None]) -> float:
     return max(map(of, recording.margins.values()), default=0.0)
 
 
-def script_of_page(content: str, name: str, node: str, members: Sequence[str]) -> tuple[str, list[int]]:
-    """What a page says to type, as one script, and the page's line for each of its lines. Raises :class:`BadInput` if
-    that is nothing.
-
-    Files of databases are those of the nodes that the words above a command name, or of ``node``.
-    """
-    typed = [one for one in markdown_page.parts(content) if isinstance(one, Typed) and not one.aside]
-    if not typed:
-        raise BadInput(f"{name} has no commands", todo="begin a script with #!/bin/bash, or call it NAME.sh")
-    found = [(0, line) for line in own("person.sh").splitlines()]
-    for one in typed:
-        where = {"": node, OWN: node, EVERY: " ".join(members)}.get(one.above, one.above.replace(",", " "))
-        text, on_node = one.text, one.host and not _HERE.search(one.text)
-        if on_node:
-            text = f"ssh {shlex.quote(one.host)} {shlex.quote(one.text)}"
-        found.append((one.line, f"export OVNSWAP_LAB_HERE={shlex.quote(one.host or where)}; sleep {READS}"))
-        found += [(one.line + at * (not on_node), line) for at, line in enumerate(text.split("\n"))]
-    found.append(
-        (0, "builtin exit 0")
-    )  # its last command may be a look that finds nothing: that is no error of the page
-    return "\n".join(line for _, line in found) + "\n", [number for number, _ in found]
-
-
-def home_of(path: Path, spec: ClusterSpec, arguments: Sequence[str] = ()) -> ClusterSpec:
-    """The cluster that the script or page ``path`` is written for, with its names, addresses and ids; ``spec`` for a
-    script that names none, and where it is somebody's cluster already. ``arguments`` may name them, too."""
-    homes = _homes(path, arguments) if not spec.nodes else []
-    if not homes:
-        return spec
-    first = homes[0].spec
-    nodes = dict(zip(first.addresses(), first.node_names(), strict=True))
-    for one in homes[1:]:
-        if one.named and one.node not in nodes.values():
-            unnamed = [at for at in first.addresses()[: first.members] if nodes[at] == at and one.verb != "add"]
-            nodes[unnamed[-1] if unnamed else clusters.free([*nodes])] = one.node
-    found = tuple((name, address) for address, name in nodes.items())
-    return replace(first, nodes=found, spares=len(found) - first.members, versions=spec.versions, begin=spec.begin)
-
-
-def _homes(path: Path, arguments: Sequence[str] = (), content: str = "") -> list[runbook.WrittenFor]:
-    """``content``: what counts of it, if not all."""
-    content, name = content or _read(path), path.name
-    command = command_of(path, content)
-    for number, word in enumerate(arguments, 1):
-        content = re.sub(rf"\$(?:{number}\b|\{{{number}\b[^}}]*\}})", word, content)
-    if command and command[0].startswith("python"):
-        content, name = _called(content), f"{name}.sh"
-    with suppress(*([BadInput] if command else [])):  # a program need not be understood to be run
-        return runbook.written_for(content.encode(), name)
-    return []
-
-
-def _called(content: str) -> str:
-    """The commands that a Python program has as texts, or as lists of words, as lines of a shell script."""
-    joined = re.sub(r"""(["']),\s*\1""", " ", content)
-    return "".join(f"{line}\n" for line in re.findall(r"""\bkubectl [^"'\n]*""", joined))
-
-
-def _read(path: Path) -> str:
-    return path.read_bytes().decode(errors="replace")  # with its carriage returns, which bash takes for words
-
-
 def run(
     path: Path,
     spec: ClusterSpec,
@@ -272,55 +227,42 @@ def run(
     arguments: Sequence[str] = (),
     moved: bool = False,
     data: bytes = b"",
+    last: int = 0,
 ) -> Ran:
     """Run the script ``path`` with ``arguments`` until it ends or ``stopped``. The steps of ``hits`` are its changes,
-    from 1; ``moved``: another member than the first of NODE_IPS leads; ``data``: the part of a page that is typed.
+    from 1; ``moved``: another member than the first of NODE_IPS leads; ``data``: the part of a page that is typed;
+    ``last``: the change after which it is ended, if it comes so far within :data:`SHORT`.
 
     Raises :class:`BadInput` where there is no sandbox: then nothing is run.
     """
     sandbox.require()
-    content = data.decode(errors="replace") or _read(path)
-    command = command_of(path, content)
-    members, numbers = spec.node_names()[: spec.members], None
-    here, anew = members[0], False
-    if not command:
-        homes = _homes(path, content=content)
-        anew = bool(homes) and homes[0].verb == "recover"
-        usual = members[0 if anew else -1]
-        here = next((one.node for one in homes if one.node in spec.node_names()), usual)
-        content, numbers = script_of_page(content.replace("\r\n", "\n"), path.name, here, members)
-        command = ["bash", "/script/page.sh"]
-    command += arguments
-    if shutil.which(command[0]) is None:
-        raise BadInput(f"{path} needs {command[0]}, which is not here", todo=INSTALL.get(command[0], "install it"))
+    program = Program.of(path, spec, arguments, data)
+    if shutil.which(name := program.command[0]) is None:
+        raise BadInput(f"{path} needs {name}, which is not here", todo=INSTALL.get(name, "install it"))
     with stage(spec, seed, moved=moved) as lab:
-        (lab.folder / "script").write_text(content, encoding="utf-8")
-        leaderless = tuple(str(database) for database in DATABASES if lab.cluster.view().leader(database) is None)
-        _hurt(lab.server, lab.cluster, hits)
-        code = _follow(lab, command, stopped, here, beside(path, content))
-        lab.server.do(partial(mend, lab.cluster, lab.times, hits))
-        judged = lab.server.do(partial(lab.books.end, finished=not hits or code == 0))
-        changes = tuple(_placed(one, content.splitlines()) for one in lab.server.asked if one.number)
-        if numbers is not None:
-            changes = tuple(replace(one, lines=tuple(numbers[at - 1] for at in one.lines)) for one in changes)
-        lines = content.splitlines()
-        noted = lab.server.unknown
-        missing = [_placed(Asked(at, what, "", 0, *by), lines) for what in noted for by, at in noted[what].items()]
-        refused = [judged_refusal(one, lines, shell=command[0] in ("bash", "sh")) for one in missing]
-        for at, one in enumerate(missing):
-            if code and (not hits or one.typed == lab.server.call[0]):  # ended by it, as with set -e
-                refused[at] = replace(refused[at], decides=True)
-        misled = min((one.at for one, was in zip(missing, refused, strict=True) if was.decides), default=math.inf)
-        if numbers is not None:
-            refused = [replace(one, line=numbers[one.line - 1] if one.line else 0) for one in refused]
-        if anew or any(places(one.typed.split() or [""]) for one in changes):
+        server, longest = lab.server, SHORT + lab.cluster.now() if last else LONGEST
+        effects = _watch(lab, hits, last)
+        leaderless = tuple(str(database) for database in DATABASES if effects.first.leader(database) is None)
+        code = _follow(lab, program, lambda: stopped() or lab.cluster.now() > longest)
+        server.do(partial(mend, lab.cluster, lab.times, hits))
+        judged = server.do(partial(lab.books.end, finished=not hits or code == 0))
+        changes = tuple(program.for_people(program.placed(one)) for one in server.asked if one.number)
+        calls = {call: program.for_people(program.placed(Asked(0.0, "", "", 0, *call))) for call in server.calls}
+        noted = server.unknown
+        missing = [program.placed(Asked(at, what, "", 0, *by)) for what in noted for by, at in noted[what].items()]
+        refused, misled = [], math.inf
+        for one in missing:
+            found = judged_refusal(one, program.texts[one.file].splitlines(), shell=name == "bash")
+            ended = bool(code) and (not hits or one.typed == server.call[0])  # by it, as with set -e
+            where = program.for_people(one)
+            refused.append(replace(found, decides=found.decides or ended, line=where.line, file=where.file))
+            misled = min(misled, one.at) if refused[-1].decides else misled
+        if program.anew or any(places(one.typed.split() or [""]) for one in changes):
             leaderless = tuple(map(str, DATABASES))  # who builds them anew from a copy has to stop them
-        over = code is None and stopped()
-        last = _placed(Asked(0.0, "", "", 0, *lab.server.call), lines).lines if code is None else ()
-        waits = next(iter(last), 0)
-        if numbers is not None and waits:
-            waits = numbers[waits - 1]
-        return Ran(code, lab.printed(), changes, judged, bool(hits), over, leaderless, tuple(refused), waits, misled)
+        return Ran(
+            *(code, lab.printed(), changes, judged, bool(hits), code is None and stopped(), effects.first, leaderless),
+            *(tuple(refused), misled, tuple(calls.values()), calls.get(server.call), tuple(effects.made)),
+        )
 
 
 @dataclass(frozen=True, slots=True)
@@ -382,20 +324,6 @@ def stage(
         shutil.rmtree(folder, ignore_errors=True)
 
 
-def _placed(asked: Asked, script: Sequence[str]) -> Asked:
-    """``asked`` with the line that asked for it first: not one of a function that only hands its arguments on. Where
-    nobody has told the line, it is the one that has most of the words."""
-    lines = [number for number in asked.lines if 0 < number <= len(script)]
-    lines.sort(key=lambda number: re.search(r"\$\{?[@*]", script[number - 1]) is not None)
-    if not lines:
-        words, verb = set(re.findall(WORD, f"{asked.what} {asked.typed}")), asked.by.rpartition(" ")[2]
-        said = [set(re.findall(WORD, line.partition("#")[0])) for line in script]
-        alike = [(at, one) for at, one in enumerate(said, 1) if one & words]
-        scores = [(verb in one, len(one & words) - len(one - words), -at) for at, one in alike]
-        lines = [-max(scores)[2]] if scores else []
-    return replace(asked, lines=tuple(lines))
-
-
 def inventory(spec: ClusterSpec) -> str:
     """The cluster's nodes for Ansible, the members in groups of the usual names too."""
     members = "\n".join(spec.node_names()[: spec.members])
@@ -405,52 +333,39 @@ def inventory(spec: ClusterSpec) -> str:
     )
 
 
-def beside(path: Path, content: str) -> dict[str, Path]:
-    """Files and directories below that of the script ``path`` which it names, or which such a file names: a library,
-    manifests, templates. Hidden ones are none of them."""
-    root, found, texts = path.parent.resolve(), dict[str, Path](), [content]
-    there = {one.name for one in root.iterdir() if not one.name.startswith(".")} - {path.name}
-    while texts:
-        for word in set(re.findall(r"\w[\w./-]*", texts.pop())):
-            parts = Path(word).parts
-            for name in ("/".join(parts[at:]) for at, part in enumerate(parts) if part in there):
-                one = (root / name).resolve()
-                if name not in found and root in one.parents and os.access(one, os.R_OK) and "/." not in f"/{name}":
-                    found[name] = one
-                    texts += [_read(one)] if one.is_file() and one.stat().st_size < LARGEST else []
-    return found
-
-
-def _follow(
-    lab: Stage, command: list[str], stopped: Callable[[], bool], here: str, others: Mapping[str, Path]
-) -> int | None:
-    """Run the script in the lab's folder, typed on the node ``here`` and with ``others`` beside it, to its end; None if
-    it has to be ended."""
-    shown = [word for name, one in others.items() for word in ("--ro-bind", str(one), f"/script/{name}")]
-    shown += ["--ro-bind", str(lab.folder / "script"), f"/script/{Path(command[1]).name}", "--chdir", "/script"]
-    shown += ["--setenv", "OVNSWAP_LAB_DIRECTORY", lab.cluster.spec.directory, "--setenv", "OVNSWAP_LAB_HERE", here]
+def _follow(lab: Stage, program: Program, over: Callable[[], bool]) -> int | None:
+    """Run the program to its end; None if it has to be ended, or is ``over`` before."""
+    shown = [*program.mounts(lab.folder), "--setenv", "OVNSWAP_LAB_HERE", program.here]
+    shown += ["--setenv", "OVNSWAP_LAB_DIRECTORY", lab.cluster.spec.directory]
     with (lab.folder / "output").open("wb") as output:
-        with sandbox.opened(lab.folder, command, shown, output.fileno()) as box:
+        with sandbox.opened(lab.folder, program.command, shown, output.fileno()) as box:
             lab.begin(box)
             until = time.monotonic() + ENDED_AFTER
-            while (code := box.process.poll()) is None:
-                if stopped() or time.monotonic() > until or lab.cluster.now() > LONGEST:
-                    break
+            while (code := box.process.poll()) is None and not over() and time.monotonic() < until:
                 time.sleep(0.02)
         lab.boxes.clear()
     return code
 
 
-def _hurt(server: ApiServer, cluster: SimulatedExecutor, hits: Sequence[PlannedFault]) -> None:
+def _watch(lab: Stage, hits: Sequence[PlannedFault], last: int) -> Effects:
+    """Let the faults come at their changes, and end the program after the change ``last``. Without faults, note what
+    each change does."""
+    effects = Effects(lab.cluster)
+
     def come(position: Position, asked: Asked) -> None:
         for hit in hits:
             if (hit.step, hit.position) == (asked.number, position):
-                inject(cluster, hit, 0.0)
+                inject(lab.cluster, hit, 0.0)
             elif (hit.step, hit.position, position) == (asked.number, Position.DURING, Position.AFTER):
-                inject(cluster, hit, MOMENT)
+                inject(lab.cluster, hit, MOMENT)
+        if not hits:
+            (effects.before if position is Position.BEFORE else effects.after)(asked)
+        for box in lab.boxes if (asked.number, position) == (last, Position.AFTER) else ():
+            box.process.kill()
 
-    server.before_change = partial(come, Position.BEFORE)
-    server.after_change = partial(come, Position.AFTER)
+    lab.server.before_change = partial(come, Position.BEFORE)
+    lab.server.after_change = partial(come, Position.AFTER)
+    return effects
 
 
 def inject(cluster: SimulatedExecutor, hit: PlannedFault, wait: float) -> None:

@@ -28,7 +28,7 @@ from fake_kube.answers import Refusal
 from harness.console import schemas
 from harness.console.backends import times_of
 from harness.console.cluster import LabCluster
-from harness.console.containers import SHELLS_OF_NODES, Containers, NotRunning
+from harness.console.containers import SHELLS_OF_NODES, Called, Containers, NotRunning
 from harness.console.objects import Objects
 from harness.console.quick.kubectl import Answer, Hooks, QuickKubectl
 from harness.console.quick.words import Unsure
@@ -66,8 +66,10 @@ class ApiServer:
         self._restricted = False
         self.asked: list[Asked] = []
         self.port = 0
-        self.call: tuple[str, tuple[int, ...]] = "", ()
+        self.call: Called = "", (), ()
         """What a script in a sandbox has called last, and the lines from which."""
+        self.calls: dict[Called, None] = {}
+        """All that it has called."""
         self.own: dict[str, Callable[[Any], Any]] = {}
         """Questions that are no Kubernetes: below /lab, by name."""
         self._authority = trustme.CA()
@@ -153,7 +155,7 @@ class ApiServer:
             if word in ("kubectl", "call", "lacking"):
                 typed = [(await reader.readuntil(b"\0"))[:-1].decode() for _ in range(int(number))]
                 if lines != ["ko"]:  # not by the plugin
-                    self._remember(["kubectl", *typed] if word == "kubectl" else typed, tuple(map(int, lines)))
+                    self._remember(["kubectl", *typed] if word == "kubectl" else typed, lines)
             if word == "lacking":
                 self._containers.note(f"{shlex.join(typed)}: not in this lab")
             if word == "kubectl":
@@ -171,11 +173,17 @@ class ApiServer:
                 await writer.drain()
             done.cancel()
 
-    def _remember(self, typed: list[str], lines: tuple[int, ...]) -> None:
+    def _remember(self, typed: list[str], told: list[str]) -> None:
+        """``told``: numbers of lines, then the names of their files."""
         text = shlex.join(typed)
         if SHELLS_OF_NODES in typed:  # by the program ssh
-            text = f"ssh {typed[-5]} {typed[-1]}" if typed[-3:-1] == ["sh", "-c"] else self.call[0]
-        self.call = text, lines or self.call[1]
+            node, *words = [one for one in typed[typed.index(SHELLS_OF_NODES) + 1 :] if one not in ("-i", "--")] or [""]
+            text = " ".join(
+                words if words[:1] == ["helm"] else ["ssh", node, *words[2 * (words[:2] == ["sh", "-c"]) :]]
+            )
+        lines = tuple(int(one) for one in told if one.isdecimal())
+        self.call = (text, lines, tuple(told[len(lines) :])) if told else (text, *self.call[1:])
+        self.calls[self.call] = None
         self.times.repeated = self._called[text]
         self._called[text] += 1
 

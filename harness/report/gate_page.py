@@ -84,7 +84,7 @@ def _findings(all_found: Sequence[GateResult]) -> Table:
     ]
     bad = frozenset(number for number, (_, one) in enumerate(pairs) if one.level == ERROR)
     heads = ("where", "line", "rule", "seen", "what to write")
-    return _of_one("What is wrong in it, without running it", heads, rows, bad, len(all_found))
+    return _of_one("What the rules find in it", heads, rows, bad, len(all_found))
 
 
 def _of_one(

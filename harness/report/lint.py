@@ -16,13 +16,14 @@ from harness.util.shell import clean
 
 def lines(books: Sequence[Runbook], found: Sequence[Finding]) -> list[str]:
     """One line for each finding, ``file:line: level: ID``, with why and what to do below it, and a count."""
-    out = [
-        f"{book.name}:{book.line}: {book.verb} {book.node.name}{f' by {book.newcomer.name}' if book.newcomer else ''}: "
-        f"{len(book.steps)} steps, "
-        f"{sum(not one.fails for one in book.unclear)} lines not understood"
-        + (f", {len(book.untried)} can't be tried" if book.untried else "")
-        for book in books
-    ]
+    out = []
+    for book in books:
+        about = f"{book.verb} {book.node.name}" + (f" by {book.newcomer.name}" if book.newcomer else "")
+        how = f"{about}: {len(book.steps)} steps, {sum(not one.fails for one in book.unclear)} lines not understood"
+        how += f", {len(book.untried)} can't be tried" if book.untried else ""
+        if book.changes:
+            how = f"run in a sandbox, as not all of it can be read: {book.changes} changes"
+        out.append(f"{book.name}:{book.line}: {how}")
     for one in found:
         out.append(f"{one.file}:{one.line}: {one.level}: {one.rule}: {clean(one.seen)}")
         out.append(f"    why: {one.why} ({one.fact})")
@@ -37,7 +38,9 @@ def as_data(books: Sequence[Runbook], found: Sequence[Finding]) -> dict[str, Any
         "apiVersion": API_VERSION,
         "kind": "Lint",
         "procedures": [
-            {"file": b.name, "line": b.line, "verb": b.verb, "node": b.node.name, "steps": len(b.steps)} for b in books
+            {"file": b.name, "line": b.line, "verb": b.verb, "node": b.node.name, "steps": len(b.steps)}
+            | {"run": bool(b.changes)}
+            for b in books
         ],
         "findings": [asdict(one) for one in found],
     }

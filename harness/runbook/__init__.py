@@ -26,10 +26,12 @@ from harness.runbook.shell_interpreter import Found, Unclear
 from harness.runbook.shell_pieces import calls
 from harness.runbook.to_steps import bind, target
 from harness.runbook.untried import Untried
+from harness.runbook.wrappers import script_in
 from harness.shell import tools
 from harness.steps import Kick, ShowStatus, Step
 
 __all__ = [
+    "AIMLESS",
     "Runbook",
     "Unclear",
     "Untried",
@@ -42,6 +44,9 @@ __all__ = [
     "saved",
     "written_for",
 ]
+
+AIMLESS = "nothing tells what it is for"
+"""Why a file without a kick, a label or a restart is refused: only a run can tell what it does."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -74,6 +79,8 @@ class Runbook:
     """What is understood and can't be tried."""
     newcomer: Node | None = None
     """The node that a replacement brings in; ``node`` leaves."""
+    changes: int = 0
+    """How many changes a program made, if it was run and not read."""
 
     @property
     def ends(self) -> int:
@@ -198,7 +205,8 @@ def _calls(text: str, name: str) -> list[Found]:
     if plan_export.is_script(text):
         seen = f"{name} is a script that `ovnswap plan` wrote, to be pasted step by step"
         raise BadInput(seen, todo="the same plan is read as Markdown or JSON: ovnswap plan ... -f plan.md")
-    shell = source_file.is_shell(text, name)
+    script = script_in(text, name)
+    text, shell = script or text, bool(script) or source_file.is_shell(text, name)
     if name.endswith((".yml", ".yaml")):
         text = re.sub(r"(?m)^\s*#.*$", "", text)  # on a page it may be a prompt
     return calls([source_file.Typed(1, text)] if shell else markdown_page.parts(text), shell)
@@ -255,7 +263,7 @@ def _aimless(name: str, commands: Sequence[Call], unclear: Sequence[Unclear]) ->
         lines = f"{len(unclear)} more are" if len(unclear) > 1 else "one more is"
         seen += f", and {lines} not understood, first line {unclear[0].line}: {unclear[0].text[:80]}"
     todo = f"docs/runbooks.md has what is understood{as_it_is(name)}"
-    return BadInput(seen, why="nothing tells what it is for", todo=todo)
+    return BadInput(seen, why=AIMLESS, todo=todo)
 
 
 def _book(name: str, section: Section, told: Example, view: ClusterView, node: str, home: WrittenFor | None) -> Runbook:

@@ -147,7 +147,7 @@ class Binding:
             assert node is not None, "name() gives nodes of the cluster"
             return node.address
         host = host_of(text)
-        if self.newcomer is not None and _NEW.fullmatch(text):
+        if self.newcomer is not None and (_NEW.fullmatch(text) or host == self.example.nodes.get(self.new)):
             return self.newcomer.address
         if is_placeholder(text) or (self.own_address and host == self.own_address):
             return self.node.address
@@ -213,5 +213,6 @@ class Binding:
 
     def _others(self) -> tuple[list[str], tuple[str, ...]]:
         """(the example's other members, the cluster's), in order."""
-        theirs = [address for address in self.example.members if address != self.own_address]
+        moving = self.own_address, self.example.nodes.get(self.new)
+        theirs = [address for address in self.example.members if address not in moving]
         return theirs, tuple(address for address in self.listed if address != self.node.address)

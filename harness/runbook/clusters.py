@@ -98,7 +98,7 @@ def cluster(section: Section, example: Example, usual: ClusterSpec, text: str, *
     listed = list(dict.fromkeys(address for one in lists for address in one))
     ids = [digits for database in DATABASES for digits in _kicked(section.calls, database)]
     named = _named(section)
-    if not (listed or kicked or ids or named or shown or told.lists):
+    if not (listed or kicked or ids or named or shown or told.addresses):
         return _usual(section, usual)
     new, comes = section.newcomer, ""
     if section.verb == "replace":
@@ -187,12 +187,12 @@ def _members(section: Section, known: Sequence[str], address: str, *, told: bool
     the procedure is about. ``told``: by lists that are set, so that whoever leaves is not among them."""
     found = [one for one in known if section.verb != "add" or one != address]
     if not found or found == [address]:
-        found = _neighbours(address, _others(section))
+        found = _neighbours(address, _others(section) + (section.verb == "recover" and not address))
     if section.verb == "add":
         return found, address or free([*known, *found])
     while told and section.verb == "remove" and len(found) - (address in found) < (_replicas(section) or 0):
         found = _in_order(found, free([*found, address] if address else found))  # a list that lacks a member
-    if not address and known and (not told or section.verb not in ("remove", "replace")):
+    if not address and (known or section.verb == "recover") and (not told or section.verb not in ("remove", "replace")):
         return found, found[0 if section.verb == "recover" else -1]  # the first of NODE_IPS founds the new cluster
     address = address or free(found)
     return (found if address in found else _in_order(found, address)), address

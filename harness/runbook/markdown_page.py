@@ -42,13 +42,38 @@ _LONGEST_COMMAND = 200
 """Lines of a loop or function on a page."""
 _MOST_LOOKS = 800
 """Looks for the end of loops and functions on one page."""
+_ROLLBACK = re.compile(
+    r"(#{1,6}) +(?:[\d.、)（）一二三四五六七八九十 ]*|(?:step|步骤) *\w+[.:：] *)"
+    r"(?:roll ?back|back ?out|undo|回滚|回退)",
+    re.IGNORECASE,
+)
+_IN_VALUES = re.compile(r"(?m)^\s*MASTER_NODES: *[\"']?([0-9a-f.:,]+)")
 
 
 def parts(text: str) -> list[Typed | Heading]:
-    """Commands and headings in the page's order."""
-    found = list(_Page(markup.plain(text)).parts())
+    """Commands and headings in the page's order, without its :func:`rollback`. A chart's values are those that the page
+    shows."""
+    found, left_out = list(_Page(markup.plain(text)).parts()), rollback(text)
     typed = {one.text for one in found if isinstance(one, Typed) and not one.aside}
-    return [one for one in found if isinstance(one, Heading) or not one.aside or one.text not in typed]
+    values = _IN_VALUES.search(text)
+    for one in found:
+        if values and isinstance(one, Typed) and re.fullmatch(r"helm upgrade(?!.*MASTER_NODES)[^|&;#]*", one.text):
+            one.text += f" --set 'MASTER_NODES={{{values[1]}}}'"
+    kept = (one for one in found if one.line not in left_out)
+    return [one for one in kept if isinstance(one, Heading) or not one.aside or one.text not in typed]
+
+
+def rollback(text: str) -> range:
+    """The lines of a chapter behind the procedure that says how to take it back: nobody types them if all goes well."""
+    first, level, fenced, has_commands = 0, 0, False, False
+    for number, line in enumerate(lines := text.splitlines(), 1):
+        fenced = fenced is not line.lstrip().startswith(("```", "~~~"))
+        if first and not fenced and re.match(rf"#{{1,{level}}} ", line):
+            return range(first, number)
+        if not first and not fenced and has_commands and (heading := _ROLLBACK.match(line)):
+            first, level = number, len(heading[1])
+        has_commands = has_commands or re.search(r"\b(?:kick|label|scale|set env|helm|delete)\b.* ", line) is not None
+    return range(first, len(lines) + 1) if first else range(0)
 
 
 class _Page:

@@ -35,7 +35,7 @@ def sections(parts: Sequence[Found], label: str, asked: str = "") -> list[Sectio
     """The file's procedures in order; [] if no command tells what it is for. ``label``: the key of ovn-central's.
 
     A removal and an addition of another node are one replacement, unless each has a chapter and a NODE_IPS of its own
-    and no heading speaks of a replacement. ``asked``, the user's ``--verb``, decides that if it is given.
+    and no heading speaks of a replacement. ``asked``, the user's ``--verb``, may say otherwise.
     """
     marks = [
         (at, verb) for at, part in enumerate(parts) if isinstance(part, Call) and (verb := _direction(part, label))
@@ -54,7 +54,7 @@ def sections(parts: Sequence[Found], label: str, asked: str = "") -> list[Sectio
         verb = "repair" if verb == "remove" and _comes_back(calls) else verb
         unclear = tuple(part for part in parts[start:end] if isinstance(part, Unclear))
         found.append(Section(verb, parts[start].line, calls, unclear))
-    if {one.verb for one in found} != {"remove", "add"} or asked not in ("", "replace"):
+    if {one.verb for one in found} != {"remove", "add"} or asked in ("remove", "add"):
         return found
     calls = tuple(call for one in found for call in one.calls)
     labels = [(call.verb, call["node"]) for call in calls if call["key"] == label]
@@ -62,7 +62,7 @@ def sections(parts: Sequence[Found], label: str, asked: str = "") -> list[Sectio
     headings = [part.text for part in parts if isinstance(part, Heading)]
     whole = all(any(call.listed and call["variable"] != "OVN_DB_IPS" for call in one.calls) for one in found)
     apart = whole and headings and not any(map(_REPLACES.search, headings))
-    if len(new) > 1 or len(old) > 1 or old == new or (apart and not asked):
+    if len(new) > 1 or len(old) > 1 or old == new or (apart and asked != "replace"):
         return found
     return [Section("replace", found[0].line, calls, tuple(line for one in found for line in one.unclear), *new)]
 

@@ -7,6 +7,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from harness.errors import BadInput
+from harness.runbook.wrappers import script_in
 from harness.util.text_encoding import decoded
 
 LONGEST = 1024 * 1024
@@ -90,6 +91,8 @@ def is_shell(text: str, name: str) -> bool:
 
 def command_of(path: Path, content: str) -> list[str]:
     """How a script is run, in the sandbox; [] for a page."""
+    if script_in(content, path.name):
+        return ["bash", f"/script/{path.name}"]
     if content.startswith("#!"):
         words = content.splitlines()[0][2:].split()
         name = words[1] if words and words[0].endswith("/env") and len(words) > 1 else words[0] if words else ""

@@ -15,6 +15,7 @@ from support_lab import has_modules, needs_kubectl
 
 from harness.cluster.spec import ClusterSpec
 from harness.commands import as_is, programs
+from harness.commands.run_findings import never_ends
 from harness.console.requests import Asked
 from harness.gate.gate import Settings
 from harness.gate.subject import Subject
@@ -288,7 +289,7 @@ def test_a_wait_for_a_node_that_is_lost_is_a_warning(tmp_path: Path) -> None:
     path, spec = Path(write(tmp_path, "wait.sh", text)), ClusterSpec(spares=1)
     ran = scripts.run(path, spec, [PlannedFault(1, Position.BEFORE, "node-loss", spec.node_names()[3])])
     assert (ran.code, ran.faults, ran.waits) == (None, (), 3)
-    found = as_is.endless(Subject(str(path), "run", "script", str(path), 1, text.encode()), ran.waits)
+    found = never_ends(Subject(str(path), "run", "script", str(path), 1, text.encode()), ran.last)
     assert (found.rule, found.level, found.line) == ("NO-TIMEOUT", "warning", 3)
 
 

@@ -15,7 +15,9 @@ from support_lab import has_modules, needs_kubectl
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput
 from harness.lab_api import sandbox, scripts
+from harness.lab_api.program import script_of_page
 from harness.rehearsal.case import PlannedFault, Position
+from harness.runbook.source_file import command_of
 
 WHY = sandbox.unavailable()
 in_a_sandbox = pytest.mark.skipif(bool(WHY), reason=f"there is no sandbox here: {WHY}")
@@ -84,7 +86,7 @@ def test_without_a_sandbox_nothing_is_run(tmp_path: Path, monkeypatch: pytest.Mo
     ],
 )
 def test_a_script_says_what_runs_it(name: str, text: str, program: str) -> None:
-    assert scripts.command_of(Path(name), text) == [program, f"/script/{name}"]
+    assert command_of(Path(name), text) == [program, f"/script/{name}"]
 
 
 PAGE = """# Take kube-ovn-control-plane2 out
@@ -110,7 +112,7 @@ kubectl ko nb status | grep d64b
 
 def test_a_page_is_one_script_for_its_own_cluster(tmp_path: Path) -> None:
     page = script(tmp_path, PAGE, "page.md")
-    text, numbers = scripts.script_of_page(PAGE, page.name, "b", ["a", "b"])
+    text, numbers = script_of_page(PAGE, page.name, "b", ["a", "b"])
     typed = [(number, line) for number, line in zip(numbers, text.splitlines(), strict=True) if number]
     assert [line.split()[0] for _, line in typed[1::2]] == ["kubectl", "kubectl", "kubectl", "rm", "kubectl"]
     assert all(line.startswith("export OVNSWAP_LAB_HERE=b;") for _, line in typed[::2])
@@ -138,7 +140,7 @@ def test_what_can_be_read_gets_the_same_verdict_when_it_is_run(name: str, is_rig
 @in_a_sandbox
 @needs_kubectl
 def test_a_script_has_the_files_beside_it_that_it_names(tmp_path: Path) -> None:
-    """Of a function in one of them its own call is told."""
+    """A command in one of them is told with its own file and line."""
     (tmp_path / "lib").mkdir()
     script(tmp_path / "lib", ". lib/more.sh\nfew() {\n\n  more 2\n}\n", "ovn.sh")
     script(
@@ -151,7 +153,7 @@ def test_a_script_has_the_files_beside_it_that_it_names(tmp_path: Path) -> None:
     text = '#!/bin/bash\nset -e\nsource "$(dirname "$0")/lib/ovn.sh"\nls -A\nfew\ncat .env\n'
     ran = scripts.run(script(tmp_path, text), SPEC)
     assert ran.output.splitlines()[:2] == ["lib", "script.sh"]
-    assert [one.lines for one in ran.changes] == [(5,)]
+    assert [(one.file, one.line) for one in ran.changes] == [(str(tmp_path / "lib" / "more.sh"), 1)]
     assert "secret" not in ran.output
     assert ran.code == 1
 
@@ -177,7 +179,7 @@ def test_what_is_typed_on_a_node_reaches_the_cluster(tmp_path: Path) -> None:
 
 def test_a_page_without_commands_is_refused() -> None:
     with pytest.raises(BadInput, match=r"page\.md has no commands"):
-        scripts.script_of_page("# Replace a node\n\nAsk somebody.\n", "page.md", "a", ["a"])
+        script_of_page("# Replace a node\n\nAsk somebody.\n", "page.md", "a", ["a"])
 
 
 @sampled
@@ -220,7 +222,7 @@ VERDICTS = {
 @needs_kubectl
 @pytest.mark.parametrize("name", VERDICTS)
 def test_what_is_said_of_scripts_as_people_write_them(name: str) -> None:
-    program = scripts.command_of(SCRIPTS / name, (SCRIPTS / name).read_text())[0]
+    program = command_of(SCRIPTS / name, (SCRIPTS / name).read_text())[0]
     if shutil.which(program) is None or (name.endswith("by_module.yml") and not has_modules()):
         pytest.skip(f"{program}, or a part of it, is not here: {scripts.INSTALL.get(program, 'install it')}")
     ran = scripts.run(SCRIPTS / name, SPEC)

@@ -30,7 +30,7 @@ SEEN = Recording("sim", "done", (), 0.0, 0.0, (), (), {})
 
 def ran(problem: str = "", *, hurt: bool = False, stopped: bool = False) -> Ran:
     end = EndLooks({}, {}, (problem,) if problem else (), (), ())
-    return Ran(None if stopped else 0, "", (CHANGE,), Judged(end, None, SEEN, {}), hurt, stopped)
+    return Ran(None if stopped else 0, "", (CHANGE,), Judged(end, None, SEEN, {}), hurt, stopped, None)
 
 
 @pytest.fixture

@@ -27,7 +27,7 @@ def errors(tmp_path, text, *options):
     return [(one["rule"], one["line"]) for one in found["findings"] if one["level"] == "error"]
 
 
-@pytest.mark.parametrize("options", [(), ("--verb", "replace")])
+@pytest.mark.parametrize("options", [(), ("--verb", "replace"), ("--verb", "all"), ("--members", "5")])
 def test_a_replacement_is_one_procedure_and_needs_no_scale(tmp_path, options):
     assert errors(tmp_path, REPLACE, *options) == []
     (own,) = runbook.written_for(REPLACE.encode(), "a.md")
@@ -35,7 +35,7 @@ def test_a_replacement_is_one_procedure_and_needs_no_scale(tmp_path, options):
 
 
 def test_the_halves_of_a_replacement_can_still_be_chosen():
-    assert [one.verb for one in runbook.written_for(REPLACE.encode(), "a.md", "all")] == ["remove", "add"]
+    assert [one.verb for one in runbook.written_for(REPLACE.encode(), "a.md", "add")] == ["remove", "add"]
 
 
 @pytest.mark.parametrize(
@@ -115,3 +115,18 @@ def test_a_page_that_names_its_release_is_tried_on_it(tmp_path):
     page.write_text(f"Kube-OVN 版本：v1.12.22\n\n{REPLACE}", encoding="utf-8")
     (found,) = json.loads(ovnswap("gate", str(page), *FEW[:6], *FEW[8:], "-o", "json").stdout)["subjects"]
     assert {"v1.12.22" in shape for shape in found["shapes"]} == {True}
+
+
+def test_a_rollback_is_no_second_procedure(tmp_path):
+    back = "\n## 5. 回滚\n\n### 标签\n\n```\n# 恢复\nkubectl label node sh-m3 kube-ovn/role=master\n```\n"
+    assert errors(tmp_path, REPLACE + back) == []
+    assert "page.md:61: the rollback is not judged" in ovnswap("lint", str(tmp_path / "page.md")).stderr
+    assert [one.verb for one in runbook.written_for(back.encode(), "a.md")] == ["add"]
+    assert errors(tmp_path, f"{REPLACE}{back}## 6. 清理\n\n    ssh sh-m1 rm -rf /etc/origin/ovn\n")
+
+
+def test_the_values_of_a_chart_are_those_that_the_page_shows(tmp_path):
+    text = (PAGES / "helm-remove.md").read_text(encoding="utf-8").replace("--set MASTER_NODES=", "-f a.yaml\nWas: ")
+    shown = "\n```yaml\nMASTER_NODES: 10.61.0.1,10.61.0.{},10.61.0.4,10.61.0.5\n```\n"
+    assert errors(tmp_path, text + shown.format(3)) == []
+    assert ("NODE-IPS", 21) in errors(tmp_path, text + shown.format(2))

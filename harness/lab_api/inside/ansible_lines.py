@@ -10,4 +10,5 @@ class CallbackModule(CallbackBase):  # type: ignore[misc]
     CALLBACK_NAME = "ansible_lines"
 
     def v2_playbook_on_task_start(self, task: object, is_conditional: bool) -> None:
-        programs.tell([task.get_path().rpartition(":")[2]], "task", task.get_name())  # type: ignore[attr-defined]
+        file, _, line = task.get_path().rpartition(":")  # type: ignore[attr-defined]
+        programs.tell([line, file], "task", task.get_name())  # type: ignore[attr-defined]

@@ -6,6 +6,7 @@ Run as ``enter.py FD PORT,PORT COMMAND...`` with nothing but Python's own module
 
 import array
 import os
+import resource
 import signal
 import socket
 import sys
@@ -21,4 +22,6 @@ with socket.socket(fileno=int(sys.argv[1])) as channel:
     channel.sendmsg([b"ready"], [(socket.SOL_SOCKET, socket.SCM_RIGHTS, numbers)])
     channel.recv(1)  # until somebody listens
 signal.signal(signal.SIGPIPE, signal.SIG_DFL)  # Python ignores it, and the script would inherit that
+if resource.getrlimit(resource.RLIMIT_DATA)[1] == resource.RLIM_INFINITY:
+    resource.setrlimit(resource.RLIMIT_DATA, (4 << 30, 4 << 30))  # no process takes all of the machine's memory
 os.execvp(sys.argv[3], sys.argv[3:])

@@ -1,5 +1,10 @@
 # Somebody who types a page's commands looks at a status until the server that was kicked is gone.
 kubectl() {
+  local word words=()
+  for word; do # whoever watches ends that after a look
+    [[ " $* " =~ \ (get|logs)\  && $word =~ ^(-w|--watch|-f|--follow)$ && " $* " != *" -- "* ]] || words+=("$word")
+  done
+  set -- "${words[@]}"
   command kubectl "$@" | tee /tmp/said
   local code=${PIPESTATUS[0]} look
   case "$*" in
@@ -13,6 +18,10 @@ kubectl() {
       ;;
   esac
   return "$code"
+}
+watch() {
+  while [[ $1 = -* || $1 =~ ^[0-9]+$ ]]; do shift; done
+  eval "$*"
 }
 # Nobody types on if the machine that has the files does not answer.
 ssh() {
