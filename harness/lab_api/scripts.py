@@ -114,9 +114,11 @@ class Ran:
             return tuple(found) if before else ()
         half_way = self.leaderless if self.hurt and self.code else ()  # a recovery that its author can go on with
         awaited = [f"{database} has no leader" for database in half_way]
-        found += [*end.violations, *(one for one in end.problems if one not in awaited)]
-        if self.code is None and (found or not self.hurt):  # with a node that stays away, waiting does no harm
-            found.append("the script does not end")
+        left = [*end.violations, *(one for one in end.problems if one not in awaited)]
+        endless = self.code is None and bool(found or left or not self.hurt)  # waiting for a lost node does no harm
+        unfinished = not self.hurt and all(one.startswith("P9: ") for one in left)  # its later steps would end that
+        ends = ["the script does not end"] * endless
+        found += [*ends, *left] if unfinished else [*left, *ends]
         if self.code and not self.hurt and not self.refused:
             found.append(f"the script ends with exit code {self.code}, though nothing went wrong")
         return tuple(found)
