@@ -53,10 +53,14 @@ class Changer:
         """Remember a workload as it is: decisions are made from this version."""
         self._known[kind, item["metadata"]["name"]] = item
 
-    def looked(self, kind: str, item: Object) -> None:
-        """Hear of a workload in a look."""
-        if self._door.lock is None or (kind, item["metadata"]["name"]) not in self._known:
+    def looked(self, kind: str, item: Object) -> Object:
+        """Hear of a workload in a look, and return it: as our last change left it, if the list is older than that."""
+        known = self._known.get((kind, item["metadata"]["name"]))
+        if self._door.lock is None or known is None:
             self.seen(kind, item)
+        elif _generation(item) < _generation(known) and item["metadata"].get("uid") == known["metadata"].get("uid"):
+            return known
+        return item
 
     def workload(self, kind: str, name: str, spec: Callable[[Object], Object | None]) -> None:
         """Patch the spec of a workload; ``spec`` makes the patch from the object as it is now, or returns None if
@@ -296,9 +300,9 @@ class ClusterExecutor(Door, ABC):
         for kind in ("Deployment", "DaemonSet"):
             for item, made in self._values(kind, _workload, kind, self.installation.container):
                 if made is not None:
-                    self._changes.looked(kind, item)
-                    found.append(made)
-                    central = item if made[0].name == CENTRAL else central
+                    newest = self._changes.looked(kind, item)
+                    found.append(made if newest is item else (kube_objects.workload(kind, newest, made[1]), made[1]))
+                    central = newest if made[0].name == CENTRAL else central
         addresses = next((w.env.get("NODE_IPS", "") for w, _ in found if w.name == CENTRAL), "")
         nodes = self._values(
             "Node", kube_objects.node, split_list(addresses), labels="" if whole else self.installation.label[0]

@@ -25,7 +25,7 @@ from harness.procedures.wanted import Wanted, make
 from harness.procedures.ways_out import diagnose
 from harness.runner import Progress, run
 from harness.runner.session import JudgedSession
-from harness.steps import RollNextPod, Scale
+from harness.steps import ResumeRollout, RollNextPod, Scale
 
 NODES = [f"kube-ovn-control-plane{number}" for number in ("", 2, 3, 4)]
 
@@ -203,6 +203,21 @@ def test_nobody_is_blamed_for_a_field_that_was_taken_away(lab: SimulatedExecutor
     lab.kube.store.patch("Deployment", "kube-system", CENTRAL, {"spec": {"paused": None}}, manager="kubectl")
     with pytest.raises(StepFailed, match=r"was changed meanwhile( by kubectl at \S+)? \(generation .*: paused"):
         real.scale(CENTRAL, 4)
+
+
+def test_a_list_from_before_our_change_lets_no_step_be_skipped(
+    real: KubernetesExecutor, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """An API server whose cache lags behind still shows the rollout as it was before the pause."""
+    ask, old = real.api.request, real.api.request("apps", "list_namespaced_deployment", "kube-system")
+
+    def request(api: str, method: str, *words: Any, **options: Any) -> Any:
+        return old if method == "list_namespaced_deployment" else ask(api, method, *words, **options)
+
+    monkeypatch.setattr(real.api, "request", request)
+    real.view()
+    real.pause(CENTRAL)
+    assert not ResumeRollout(CENTRAL).satisfied(real.view())
 
 
 def test_an_election_takes_as_long_as_the_servers_timers_say(lab: SimulatedExecutor, real: KubernetesExecutor) -> None:
