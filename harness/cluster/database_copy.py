@@ -10,7 +10,7 @@ import re
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import replace
 
-from harness.cluster.addresses import host_of
+from harness.cluster.addresses import host_of, split_list
 from harness.cluster.view import (
     CENTRAL,
     DATABASES,
@@ -45,6 +45,7 @@ def places(view: ClusterView) -> tuple[Node, ...]:
     """The nodes that may have databases: a look at each may take a pod there, and clusters have many others."""
     told = [status for database in DATABASES for _, status in view.statuses(database)]
     hosts = {*view.node_ips, *(host_of(entry.address) for status in told for entry in status.servers)}
+    hosts |= {host for one in view.workloads for host in split_list(one.env.get("OVN_DB_IPS", ""))}
     named = {*(node.name for node in view.labelled()), *(pod.node for pod in view.pods_of(CENTRAL))}
     return tuple(node for node in view.nodes if node.address in hosts or node.name in named)
 

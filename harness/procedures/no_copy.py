@@ -39,7 +39,8 @@ def no_copy(
     backup = f"{_anew(view, missing, here)}; then put a backup back: ovnswap plan restore FILE"
     unread = [(node, database) for node in here for database in missing if _is_unread(view, node, database, look)]
     if not unread:
-        return BadInput(left, todo=f"begin with empty databases: {backup}")
+        former = "a node that was a member once may still have files, and --copy NODE looks there"
+        return BadInput(left, why=former, todo=f"begin with empty databases: {backup}")
     asked = (in_container(view, node.name, f"ovsdb-tool db-cid /etc/ovn/{db.file}") for node, db in unread)
     return BadInput(
         f"no copy of {which} could be read from {_and(f'{db.file} on {node.name}' for node, db in unread)}",

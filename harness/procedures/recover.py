@@ -7,7 +7,7 @@ others in ``joining``: saved raft headers, and the label that lets them start be
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from harness import steps
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, DatabaseCopy, Fact, MemberStatus, Node, health
@@ -110,6 +110,8 @@ def recover(view: ClusterView, gone: tuple[str, ...], copy: str, look: Look) -> 
     lost = [loss for loss in found if loss.is_lost]
     if not lost:
         return _started_again(view, found)
+    if any(view.name_at(dict(loss.best.members).get(loss.best.server_id, "")) != loss.best.node for loss in lost):
+        found = lost = [replace(loss, is_lost=True) for loss in found]  # none of that node's servers can run again
     if _is_stopped(view):  # what was stopped is started again, whether it is lost or not
         lost = found
     chosen = _chosen(view, lost, copy, asked)
@@ -310,8 +312,7 @@ def _plan(
     """``asked`` is the command's verb with its options."""
     databases = tuple(loss.database for loss in lost)
     names = tuple(database.value for database in databases)
-    missing = {host for loss in lost for _, host in loss.missing}
-    dead = {host for host in missing if not _runs(view, host)}
+    dead = {host for loss in lost for _, host in loss.best.members if not _runs(view, host)}
     listed = [*lookup.node_ips(view), *(node.address for node in view.labelled())]
     others = [n for host in dict.fromkeys(listed) if (n := view.node_at(host)) is not None and host not in dead]
     others = [node for node in others if node.address != chosen.address and node.ready]
@@ -333,7 +334,8 @@ def _plan(
             source = own.name if own.is_kept else ""
             typed.append(steps.FoundCluster(loss.database, chosen.name, chosen.address, view.directory, source))
     for loss in lost:
-        stay = {one.node for one in loss.copies} if not loss.is_lost else set()
+        unmoved = (one for one in loss.copies if dict(one.members).get(one.server_id) not in dead)
+        stay = {one.node for one in unmoved} if not loss.is_lost else set()
         out_of_use = [node for node in others if node.name not in stay]
         typed += [steps.SetOldAside(loss.database, node.name, node.address, view.directory) for node in out_of_use]
     if whole:

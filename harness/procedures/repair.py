@@ -11,6 +11,7 @@ from dataclasses import dataclass, replace
 
 from harness import diagnosis
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Fact, Node, health, placement
+from harness.cluster.addresses import split_list
 from harness.cluster.database_copy import Look, all_copies, look_around
 from harness.cluster.preflight import OK, REFUSED, WARN, Check
 from harness.cluster.quorum import majority
@@ -280,6 +281,11 @@ def _reachable(view: ClusterView, node: Node, plan: Plan) -> list[Check]:
         return [Check("NODE", REFUSED, seen, why, hosts=(node.address,))]
     if node not in view.labelled() and not any(isinstance(step, Label) for step in plan.steps):
         seen, why = f"{node.name} has lost its label", "its pod would not come back"
+        return [Check("NODE", REFUSED, seen, why, hosts=(node.address,))]
+    pod, central = view.central_pod(node.name), view.workload(CENTRAL)
+    given = split_list(pod.env.get("NODE_IPS", "")) if pod is not None and central and central.paused else ()
+    if given and node.address not in given:
+        seen, why = f"the rollout of {CENTRAL} is paused", f"a new pod on {node.name} would lack its address, too"
         return [Check("NODE", REFUSED, seen, why, hosts=(node.address,))]
     if (closed := placement.closed(view, node)) is not None:
         seen = f"{node.name} takes no new pod of {CENTRAL}: {closed[0]}"

@@ -134,7 +134,7 @@ class End:
 class Person:
     def __init__(self, world: World, end: End, *, pastes: bool) -> None:
         self.text = world.folder / "cluster.txt" if pastes else None
-        self.is_live = not pastes
+        self.is_live, self.stays_live = not pastes, False
         self.world = world
         self.end = end
         self.vain: set[tuple[object, ...]] = set()
@@ -146,7 +146,7 @@ class Person:
     def paste(self) -> None:
         if self.text is not None:
             self.text.write_text(self.world.printed())
-        self.is_live = self.text is None
+        self.is_live, self.stays_live = self.text is None or self.stays_live, False
 
     def read(self, *words: str) -> Said:
         """A command that only reads: the cluster, or the pasted text, to which it may once ask for more."""
@@ -305,6 +305,7 @@ class Person:
             return False
         if "ovnswap status" in advice.text and not OURS.search(advice.text) and not advice.commands:
             self.note("is sent back to status")
+            self.stays_live = self.is_live  # that status is about the cluster that has refused
             return key[-1] != self.world.print_of()
         if depth >= 5:
             return False
@@ -318,7 +319,9 @@ class Person:
         if not free:
             self.end.asked.append("a new machine: there is no spare node")
             self.note("gets a new machine")
-            return self.world.machine_bought()
+            free = [self.world.machine_bought()]
+            if not self.is_live:
+                self.paste()
         return free[0]
 
     # -- everything else --------------------------------------------------------------------------------------------
