@@ -32,6 +32,7 @@ DOES = {
 
 OPEN = ("AWAY", "MAJORITY", "LEFT", "Q-ROLL")
 """Checks of plans that say what is in their way, and name nothing that was tried."""
+_NO_COPY = re.compile(r"no copy of [^:]*: (?!start )")
 _ONLY_START = re.compile(r"start [^;]* again")
 
 
@@ -161,7 +162,7 @@ class WaysOut:
             elif "--copy" in made.todo and LOOKS not in made.todo:  # only people know which copy counts
                 todo = f"{DOES[wanted.verb]} (ovnswap plan {wanted.typed}): {made.todo}"
                 refused.append(replace(check, todo=todo, commands=()))
-            elif wanted.gone or LOOKS in made.todo:
+            elif wanted.gone or LOOKS in made.todo or _NO_COPY.match(f"{made.seen}: {made.todo}"):
                 refused.append(
                     replace(check, todo=f"{made.seen}: {made.todo.partition('; or, without')[0]}", commands=())
                 )

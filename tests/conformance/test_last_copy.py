@@ -15,6 +15,7 @@ from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.spec import ClusterSpec
 from harness.errors import Refused
 from harness.procedures.wanted import Wanted, make
+from harness.procedures.ways_out import diagnose
 from harness.runner.runner import run
 
 A, B, C = (f"kube-ovn-control-plane{number}" for number in ("", 2, 3))
@@ -111,3 +112,25 @@ def test_rows_written_to_the_cluster_of_an_empty_disk_are_kept_in_a_file(lab) ->
     lab.wait(lambda: in_order(lab), SOON, "order")
     assert all(old <= lab.rows(NB, node) for node in (A, B, C))
     assert any(new <= rows for rows in lab.rows_aside(NB, frozenset({cluster})).values())
+
+
+@pytest.mark.real_ovsdb
+def test_the_copies_that_the_start_script_has_kept_are_recovered_from() -> None:
+    """After a power failure Kube-OVN's start script has kept each nb file as ``.backup-*``, and has put a file in its
+    place that only asks to join."""
+    executors.load("ovsdb")
+    with closing(executors.create("ovsdb", ClusterSpec(members=3))) as lab:
+        rows = written(lab)
+        lab.inject(Fault(FaultKind.NODE_DOWN, (A, B, C)))
+        machines = [lab.machines.hosts[node] for node in (A, B, C)]
+        for machine, other in zip(machines, (*machines[1:], machines[0]), strict=True):
+            file = machine.file(NB)
+            file.rename(file.with_name(f"{file.name}.backup-1766390000-ab12cd"))
+            addresses = machine.raft_address(NB), other.raft_address(NB)
+            subprocess.run(["ovsdb-tool", "join-cluster", file, NB.schema, *addresses], check=True)
+        lab.inject(Fault(FaultKind.NODE_UP, (A, B, C)))
+        lab.wait(lambda: lab.view().leader(Database.SB), SOON, "a leader of sb")
+        advice = diagnose(lab.view(), {node: lab.files(node) for node in (A, B, C)})
+        assert "ovnswap plan recover" in advice[0].todo
+        run(lab, make(Wanted("guarded", "recover", ""), lab.view(), lab.files))
+        assert all(rows <= lab.rows(NB, node) for node in (A, B, C))

@@ -203,7 +203,8 @@ def _no_leader(view: ClusterView, files: Files) -> Iterator[Check]:
     for check in refused(plan_checks.raft(view), "LEADER"):
         database = Database(check.databases[0])
         if not _is_told(view, database):
-            todo = check.todo if view.leader(database) is not None else _awaited(database)
+            elects = view.leader(database) is None and health.members(view, database)  # joining servers elect nobody
+            todo = _awaited(database) if elects else check.todo
             yield replace(check, todo=todo, evidence=tuple(_evidence(view, database)))
 
 
