@@ -1,0 +1,91 @@
+"""Other people and silent machines interfere with ``apply`` on real pods."""
+
+from __future__ import annotations
+
+import pytest
+from ends import Client, assert_ended
+from operators import Operator
+
+from harness.cluster import CENTRAL, DATABASES
+from harness.errors import ExitCode
+from harness.executors.kind.executor import KindExecutor
+from harness.executors.kind.faults import TABLE, docker
+from harness.procedures.wanted import Wanted, make
+
+pytestmark = [pytest.mark.ovn(backends=["kind"]), pytest.mark.timeout(3600)]
+
+DROP_ALL = "\n".join(
+    [f"add table {TABLE}"]
+    + [
+        f"add chain {TABLE} {hook} {{ type filter hook {hook} priority 0; policy drop; }}"
+        for hook in ("input", "output")
+    ]
+)
+
+
+def longest_stall(client: Client) -> float:
+    return max(client.history().longest_stall(database) for database in DATABASES)
+
+
+def test_an_image_that_somebody_sets_meanwhile_is_not_rolled_out(
+    anew: KindExecutor, operator: Operator, client: Client, ovn_record
+) -> None:
+    """It comes at the first kick of a removal: all pods are rolled then, and the last step would let the rollout go."""
+    namespace, changed = anew.installation.namespace, False
+    run = operator.begin("apply", "remove", anew.view().labelled()[-1].name)
+    for event in run.events():
+        if event["event"] == "step" and " kick " in " ".join(event["commands"]) and not changed:
+            box = {"name": CENTRAL, "image": "ovnswap.local/ovn-central:somebody-elses"}
+            patch = {"spec": {"template": {"spec": {"containers": [box]}}}}
+            anew.api.request("apps", "patch_namespaced_deployment", CENTRAL, namespace, patch)
+            changed = True
+    typed = run.end()
+    assert changed
+    assert typed.code == ExitCode.NEEDS_ATTENTION, typed.err
+    assert "changed meanwhile" in typed.complaint
+    assert "image" in typed.complaint
+    assert anew.view().workload(CENTRAL).paused
+    pods = anew.api.read("core", "list_namespaced_pod", namespace, label_selector=f"app={CENTRAL}")["items"]
+    assert not [pod for pod in pods if "somebody-elses" in pod["spec"]["containers"][0]["image"]]
+    ovn_record(stall=longest_stall(client), told=typed.complaint)
+    assert longest_stall(client) <= anew.timing.election
+
+
+def test_a_node_that_drops_all_packets_is_replaced_one_pod_at_a_time(
+    anew: KindExecutor, operator: Operator, ovn_record
+) -> None:
+    dead, spare = anew.view().labelled()[-1].name, anew.view().nodes[-1].name
+    assert docker("exec", "-i", dead, "nft", "-f", "-", stdin=DROP_ALL + "\n").returncode == 0
+    try:
+        anew.wait(lambda: not next(one for one in anew.view().nodes if one.name == dead).ready, 300.0, "NotReady")
+        client = Client(anew)
+        try:
+            run = operator.begin("apply", "replace", dead, "--with", spare)
+            typed = run.end()
+            stall = longest_stall(client)
+        finally:
+            client.stop()
+        assert typed.code == ExitCode.OK, typed.err
+        rolls = [step.outcome for step in run.steps if step.title == "RollNextPod"]
+        ovn_record(stall=stall, rolls=rolls)
+        assert set(rolls) == {"done"}, "no step has found its pod rolled by the step before"
+        assert {node.name for node in anew.view().labelled()} & {dead, spare} == {spare}
+    finally:
+        docker("exec", dead, "nft", "delete", "table", *TABLE.split())
+
+
+def test_of_two_runs_that_begin_at_once_one_changes_the_cluster(
+    anew: KindExecutor, operator: Operator, client: Client, ovn_record
+) -> None:
+    nodes = [node.name for node in anew.view().labelled()[-2:]]
+    plans = [make(Wanted("guarded", "remove", node), anew.view(), anew.files) for node in nodes]
+    colleague = operator.elsewhere()
+    try:
+        runs = [one.begin("apply", "remove", node) for one, node in zip((operator, colleague), nodes, strict=True)]
+        codes = [run.end().code for run in runs]
+    finally:
+        colleague.close()
+    assert sorted(codes) == [ExitCode.OK, ExitCode.LOCKED]
+    assert not runs[codes.index(ExitCode.LOCKED)].steps
+    assert_ended(anew, plans[codes.index(ExitCode.OK)], client.history())
+    ovn_record(stall=longest_stall(client))
