@@ -1,8 +1,8 @@
 """Compile the simulator with mypyc: ``python bench/compile.py DIRECTORY``. Needs a C compiler, setuptools and mypy.
 
 The same sources become C extensions below DIRECTORY; nothing in the checkout changes. They are told what mypy has
-checked, that constants and frozen objects stay as they are, so that nothing has to look again at run time. Whoever has
-DIRECTORY first in PYTHONPATH runs them: the modelled raft two to three times as fast, whole rehearsals almost twice.
+checked, that constants and frozen objects stay as they are, so that nothing has to look again at run time. ``rehearse``
+and ``gate`` use those in .make/compiled by themselves; other programs have DIRECTORY first in PYTHONPATH.
 They leave the same traces and come to the same ends (tests/unit/test_compiled.py). Takes some minutes, and no time
 where DIRECTORY has been made of the same sources.
 """
@@ -16,13 +16,13 @@ import subprocess
 import sys
 from pathlib import Path
 
-ROOT = Path(__file__).parents[1]
-PACKAGES = ("fake_raft", "fake_kube", "harness")
+from harness.util.compiled import COMPLETE, PACKAGES, ROOT, is_fresh
+
 HOT = {
     "fake_raft": "*",
     "fake_kube": "*",
     "harness": "tape",
-    "harness/cluster": "addresses client_history client_reads health quorum raft_events rollout_order view",
+    "harness/cluster": "addresses client_reads health quorum raft_events rollout_order view",
     "harness/executors": "cluster container_runtime door fake_kubernetes",
     "harness/executors/ovsdb": "container_runtime executor machine ovn_central",
     "harness/executors/sim": "*",
@@ -38,8 +38,6 @@ PLAIN = (
     "fake_kube/hostpath.py",  # generic dataclasses with slots
 )
 """Modules that mypyc can't compile."""
-WHOLE = "made-by.py"
-"""Name of a copy of this script in the target directory, written last: it shows that the build is complete."""
 FEW_SEGMENTS = "-Wl,-z,noseparate-code -Wl,-z,norelro"
 """Linker options for fewer segments: each module is a shared library."""
 WITHIN = "-fvisibility=hidden -fno-semantic-interposition -fno-plt"
@@ -62,16 +60,7 @@ with ParallelCompile():  # nearly all of the C is one extension's, whose files s
 def stale(target: Path) -> bool:
     """Whether ``target`` must be built: it is missing, incomplete, from other sources, or from another version of this
     script."""
-    whole = target / WHOLE
-    return (
-        not whole.exists()
-        or whole.read_bytes() != Path(__file__).read_bytes()
-        or any(
-            not (target / path).exists() or (target / path).read_bytes() != (ROOT / path).read_bytes()
-            for package in PACKAGES
-            for path in (found.relative_to(ROOT) for found in (ROOT / package).rglob("*.py"))
-        )
-    )
+    return not is_fresh(target) or (target / COMPLETE).read_bytes() != Path(__file__).read_bytes()
 
 
 def _sources(target: Path) -> list[str]:
@@ -112,7 +101,7 @@ def compile_into(target: Path) -> None:
     shutil.rmtree(build)
     for path in sources:
         shutil.copyfile(ROOT / path, target / path)  # what tracebacks show, and by which to see what is stale
-    shutil.copyfile(__file__, target / WHOLE)
+    shutil.copyfile(__file__, target / COMPLETE)
 
 
 def _with(name: str, flags: str) -> dict[str, str]:

@@ -21,7 +21,7 @@ python() { .venv/bin/python "$@"; }
 
 COMPILED=.make/compiled
 
-quickly() { # quickly COMMAND...: with the compiled simulator, if there is one
+quickly() { # quickly COMMAND...: with the compiled simulator, if there is one; ovnswap itself needs no help
   [ ! -e $COMPILED/made-by.py ] || local -x PYTHONPATH=$PWD/$COMPILED
   "$@"
 }
@@ -79,7 +79,7 @@ everything() {
 nightly() {
   export OVN_SAMPLE=all OVN_KIND=${OVN_KIND:-auto} OVN_PROFILE=${OVN_PROFILE:-ovn-pr}
   ! command -v cc >/dev/null || compiled
-  stage "our own procedures, gated" quickly .venv/bin/ovnswap gate guarded --time-budget all --runs "${GATE_RUNS:-600}" \
+  stage "our own procedures, gated" .venv/bin/ovnswap gate guarded --time-budget all --runs "${GATE_RUNS:-600}" \
     --corpus scenarios/corpus --replays 0 --report $REPORTS/gate
   everything
 }
@@ -150,9 +150,9 @@ conformance() {
 # Our own procedures, and how many of their mutants the gate finds. BUDGET is for each procedure.
 gate() {
   ! command -v cc >/dev/null || compiled
-  stage "gate" quickly .venv/bin/ovnswap gate guarded --time-budget "${BUDGET:-60s}" \
+  stage "gate" .venv/bin/ovnswap gate guarded --time-budget "${BUDGET:-60s}" \
     --corpus scenarios/corpus --report $REPORTS/gate
-  stage "mutants" quickly .venv/bin/ovnswap gate guarded --mutants --time-budget "${BUDGET:-300s}"
+  stage "mutants" .venv/bin/ovnswap gate guarded --mutants --time-budget "${BUDGET:-300s}"
   stage "every recorded kill" python -m pytest -q tests/quality/test_mutants_recorded.py
 }
 

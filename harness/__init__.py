@@ -84,6 +84,7 @@ _HOMES = {
 """The module of each name, and its name there if that is another one. ``procedures`` is a package."""
 
 import_module("harness.compat").install()
+import_module("harness.util.compiled").install()
 
 if not TYPE_CHECKING:  # type checkers know the names above, and complain about any other
 

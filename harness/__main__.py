@@ -6,14 +6,17 @@ started it.
 
 from __future__ import annotations
 
+import sys
 from typing import NoReturn
 
 
 def main() -> NoReturn:
     """Run the command line of this process."""
+    from harness.util import compiled
     from harness.util.signals import held
 
     with held():
+        compiled.use_for(sys.argv[1:])
         from harness.cli import main
 
     main()

@@ -72,3 +72,18 @@ def test_compiled_rehearsals_are_the_same_runs(procedure: str) -> None:
     """Each kind of sources makes its cases by itself: what one has pickled is not for the other."""
     script = f"procedure = {procedure!r}\n{REHEARSE}"
     assert json.loads(told(script)) == json.loads(told(script, sources=ROOT))
+
+
+def test_a_rehearsal_and_its_workers_use_it_unasked_and_say_the_same() -> None:
+    def rehearsed(**variables: str) -> tuple[int, dict[str, object]]:
+        words = ["rehearse", "remove", "kube-ovn-control-plane3", "--runs", "12", "--jobs", "2", "-o", "json"]
+        env = {**os.environ, "PYTHONPATH": "", "PYTHONVERBOSE": "1", **variables}
+        done = subprocess.run(
+            [sys.executable, "-m", "harness", *words], env=env, capture_output=True, text=True, check=True
+        )
+        loaded = done.stderr.count(f"extension module 'fake_raft.server' loaded from '{COMPILED}")
+        return loaded, {**json.loads(done.stdout), "seconds": 0}
+
+    (processes, quick), (none, plain) = rehearsed(), rehearsed(OVNSWAP_COMPILED="0")
+    assert (processes >= 3, none) == (True, 0)
+    assert quick == plain
