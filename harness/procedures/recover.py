@@ -108,7 +108,9 @@ def recover(view: ClusterView, gone: tuple[str, ...], copy: str, look: Look) -> 
         raise no_copy(view, missing, gone, files.get, asked)
     found = [loss for loss in losses.values() if loss is not None]
     lost = [loss for loss in found if loss.is_lost]
-    if not lost:
+    # A recovery that was cut off has made its new clusters, and the other nodes of NODE_IPS have yet to join.
+    is_founded = _is_stopped(view) and all(len(loss.best.members) == 1 < len(view.node_ips) for loss in found)
+    if not lost and not is_founded:
         return _started_again(view, found)
     if any(view.name_at(dict(loss.best.members).get(loss.best.server_id, "")) != loss.best.node for loss in lost):
         found = lost = [replace(loss, is_lost=True) for loss in found]  # none of that node's servers can run again
