@@ -146,6 +146,6 @@ def test_verify_in_the_middle_of_a_run_has_one_way_out(operators: Operators) -> 
     assert operators.type("apply", *REPLACE, "--yes", "--until", "13").exit_code == ExitCode.STOPPED_SAFE
     found = operators.type("verify")
     assert found.exit_code == ExitCode.FAILED
-    assert "HALFWAY" in found.stdout
+    assert "it is not done -> ovnswap resume" in " ".join(found.stdout.split())
     assert "-> finish the change: ovnswap resume --context " in " ".join(found.stdout.split())
     assert "ovnswap apply" not in found.stdout

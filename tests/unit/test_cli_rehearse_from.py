@@ -300,7 +300,7 @@ def test_the_lab_begins_in_the_trouble_that_the_file_shows(name: str, tmp_path: 
     file, saved = str(CLUSTERS / f"{name}.txt"), str(tmp_path / "plan.json")
     made = ovnswap("plan", *TROUBLED[name], file, "-f", saved)
     assert made.exit_code == 0, made.stderr
-    rehearsed = ovnswap("rehearse", saved, file, "--faults", "crash", "--runs", "1", "--jobs", "1")
+    rehearsed = ovnswap("rehearse", saved, file, "--faults", "operator-dies", "--runs", "1", "--jobs", "1")
     assert rehearsed.exit_code == 0, rehearsed.stderr
     applied = ovnswap("apply", *TROUBLED[name], file)
     assert applied.exit_code == 0, applied.stderr

@@ -16,7 +16,7 @@ from harness.rehearsal.fault_context import LEADER, MEMBER, OUT, FaultContext
 from harness.rehearsal.single_run import RunSummary, Verdict
 from harness.rehearsal.statistics import Tally
 from harness.report.rehearsal import Rehearsal, Words, rehearsal_data, rehearsal_lines, verdict_line
-from harness.search import receipt
+from harness.search import receipt, single_faults
 from harness.steps import ResumeRollout
 
 FIRST, SECOND, THIRD, SPARE = ("kube-ovn-control-plane" + digit for digit in ("", "2", "3", "4"))
@@ -211,7 +211,8 @@ def test_a_disk_from_before_a_recovery_is_as_bad_after_it() -> None:
     assert "after the recovery" in Controls().reason(run)
     rest = Rest(MEMBER)
     assert Controls(rest).reason(run) == "", "two clusters are worse than a ghost"
-    assert str(rest.asked[-1].hits[0]) == f"27:after:stale-disk@{SECOND}"
+    last = single_faults.survey(replace(case, hits=()))[-1].step
+    assert str(rest.asked[-1].hits[0]) == f"{last}:after:stale-disk@{SECOND}"
 
 
 def test_a_new_cluster_on_an_empty_disk_is_laid_to_who_emptied_it() -> None:

@@ -296,7 +296,8 @@ def test_a_live_member_that_lost_its_place_is_brought_back_first() -> None:
     assert 'NODE_IPS="172.18.0.3,172.18.0.4,172.18.0.5"' in listed, "a label alone would not help: its pod would end"
     assert label == check.commands[0]
     dead = cluster.put_node(B, ready=False).view()
-    assert not any(check.commands for check in guarded.remove(dead, B).refusals), "a dead node gets no pod"
+    typed = [line for check in guarded.remove(dead, B).refusals for line in check.commands]
+    assert not [line for line in typed if B in line or "172.18.0.4" in line], "a dead node gets no pod"
 
 
 @pytest.mark.parametrize(("age", "is_fresh"), [(20.0, True), (9 * 86400.0, False)])

@@ -135,14 +135,15 @@ def test_no_form_of_a_plan_runs_what_stands_in_a_name(payload: str, scratch: Pat
 
 @pytest.mark.parametrize("payload", PAYLOADS)
 def test_no_command_of_a_finding_runs_what_stands_in_a_name(payload: str, scratch: Path) -> None:
-    """Two of three copies are gone, and ``status`` says how to save the last one."""
-    view, _ = BITES["majority-lost"]()
+    """A server outside the cluster has the last copy, and ``status`` of pasted text says how to save it."""
+    view, _ = BITES["LAST-COPY"]()
     named = {node.name: node.name + PAYLOADS[payload] for node in view.nodes}
     view = replace(
         view,
         nodes=tuple(replace(node, name=named[node.name]) for node in view.nodes),
         pods=tuple(replace(pod, node=named.get(pod.node or "", pod.node)) for pod in view.pods),
         reports=tuple(replace(one, node=named[one.node]) for one in view.reports),
+        unknown=frozenset({Fact.DIRECTORY}),
     )
     commands = [line for one in diagnose(view) for line in one.commands]
     assert any("kubectl cp" in line for line in commands)
