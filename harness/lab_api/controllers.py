@@ -10,6 +10,7 @@ import re
 import shlex
 import shutil
 import time
+from collections import deque
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import ExitStack
 from dataclasses import dataclass, field, replace
@@ -49,6 +50,9 @@ BACK_OFF = 10.0
 """Cluster seconds after which a controller that has ended runs again; each time twice as long, as a kubelet does it."""
 TIRED = 4
 """After so many ends it is not started any more."""
+LATE, LATELY = 3.0, 30.0
+"""A controller that ends after the lab has fallen so many seconds behind, within so many, is not blamed for it: with
+client-go's defaults a leader that can't renew its Lease for 10 s exits (tools/leaderelection)."""
 CUT_OFF = 120.0
 """Cluster seconds for which a member can't be reached."""
 MAY_LAG = 600.0
@@ -225,6 +229,8 @@ class _Instances:
         self._lab = lab
         self._controller = controller
         self._stack = stack
+        self._lags = deque[tuple[float, float]]()
+        """For the last looks: our time, and how far the cluster's was behind it."""
         self._path = f"/lab/programs:/lab/plugins:{shlex.quote(str(controller.program.parent))}"
         self._output = stack.enter_context((lab.folder / "output").open("ab"))
         self.left_out: Sequence[str] = ()
@@ -245,11 +251,20 @@ class _Instances:
 
     def look(self) -> None:
         """Start again what has ended."""
+        now = time.monotonic()
+        self._lags.append((now, now - self._lab.cluster.now()))
+        while self._lags[0][0] < now - LATELY:
+            self._lags.popleft()
         for box in [*self._lab.boxes]:
             code = box.process.poll()
             if code is not None and not self.is_over:
+                late = self._lags[-1][1] - min(lag for _, lag in self._lags)
+                self._lags = deque([self._lags[-1]])
                 self._lab.server.do(partial(self._lab.times.skip, min(BACK_OFF * 2 ** len(self.ends), 300.0)))
-                self.ends.append(code)
+                if late > LATE and not isinstance(self._lab.times, DrivenTimes):
+                    os.write(self._output.fileno(), f"ovnswap: the lab was {late:.0f} s late: no crash\n".encode())
+                else:
+                    self.ends.append(code)
                 self._lab.boxes.remove(box)
                 self.start()
 
@@ -302,7 +317,7 @@ def run(
         running = _Instances(lab, controller, stack) if controller is not None else None
         follower = _Follower(lab, running, hit, until)
         begun = list[float]()
-        ends = _begin(lab, event, begun)
+        ends = _begin(lab, event, begun, () if driven else follower.changes)
         if running is not None:
             for _ in range(2 if hit is not None and hit.fault == "second" else 1):
                 running.start()
@@ -362,15 +377,17 @@ def _reasons(lab: Stage, changes: Sequence[Asked], died: Sequence[int], *, calm:
         yield Reason("restless", f"{late} changes in the last {LAST:.0f} s, though nothing happens", last)
 
 
-def _begin(lab: Stage, event: Event, begun: list[float]) -> Callable[[], bool]:
-    """Let the event come, note in ``begun`` when, and say when its time is over."""
+def _begin(lab: Stage, event: Event, begun: list[float], changes: Sequence[Asked]) -> Callable[[], bool]:
+    """Let the event come, note in ``begun`` when, and say when its time is over. It waits for a rollout, and for a
+    pause in ``changes``: on a busy machine a program with its own clock takes minutes to start."""
     machines, kube, ends = lab.books.infrastructure, lab.cluster.kube, list[float]()
     latest = kube.now() + CALM + INSTALLS
 
     def come() -> None:
         pods = lab.cluster.view().pods_of(CENTRAL)
         rolls = len({pod.template for pod in pods}) > 1 or not all(pod.ready for pod in pods)
-        if rolls and not lab.cluster.spec.begin and kube.now() < latest:
+        starts = bool(changes) and changes[-1].at > lab.cluster.now() - CALM
+        if (starts or (rolls and not lab.cluster.spec.begin)) and kube.now() < latest:
             kube.clock.call_later(10.0, come)
             return
         machines.play(event)

@@ -289,6 +289,16 @@ for pause in (100, 1e6):
     assert all(one.seconds < 60 for one in outages)
 
 
+@in_a_sandbox
+def test_an_exit_after_the_lab_was_late_is_no_crash(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """With a clock of its own. Every lag counts here."""
+    for name, value in (("CALM", 1.0), ("RESTS", 10.0), ("LATE", -1.0)):
+        monkeypatch.setattr(controllers, name, value)
+    ran = run(Controller("false", tmp_path), SHORT["quiet"], ClusterSpec())
+    assert "s late: no crash" in ran.output
+    assert not ran.reasons
+
+
 def test_what_the_event_does_by_itself_is_not_the_controllers_fault() -> None:
     def ran(*reasons: Reason) -> Ran:
         return Ran(None, reasons, (), "", "", 1.0)
