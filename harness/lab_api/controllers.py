@@ -141,7 +141,7 @@ class Controller:
         for number, (name, content) in enumerate(files.items()):
             (lab.folder / f"mounted-{number}").write_bytes(content)
             found += ["--ro-bind", str(lab.folder / f"mounted-{number}"), name]
-        found += ["--chdir", str(self.directory)]
+        found += ["--dir", str(self.directory), "--chdir", str(self.directory)]
         variables = {name: value for name, value in pod.variables.items() if name not in KEPT}
         variables |= {"KUBERNETES_SERVICE_HOST": HOST, "KUBERNETES_SERVICE_PORT": str(sandbox.API)}
         variables |= {"PYTHONHASHSEED": "0", "PYTHONPATH": "/lab/inside", "PYTHONUNBUFFERED": "1"}
