@@ -62,7 +62,7 @@ DOCS = "docs/runbooks.md"
 CALM = 5
 """Clusters on which a program is run for the gate without a fault: all but the first with drawn delays."""
 RUNS = 12
-"""So many runs with a fault, if nobody says otherwise: each costs seconds."""
+"""Runs with a fault, unless an option says otherwise: each costs seconds."""
 
 
 SCRIPT = Wanted("script", "run", "")
@@ -351,7 +351,7 @@ def _tail(ran: Ran) -> list[str]:
 
 
 def data(name: str, tried: Tried) -> dict[str, object]:
-    """The same for programs."""
+    """The result as data."""
     return {
         "apiVersion": "ovnswap/v1",
         "kind": "ScriptRuns",

@@ -74,14 +74,9 @@ def _read(content: bytes, name: str, view: ClusterView, node: str, verb: str, *,
     if saved is None:
         return runbook.read(content, name, view, node, verb=verb)
     plan, lines = saved
-    node = node or (plan.target.node if view.node(plan.target.node) else _other(view, plan.verb))
+    fitting = [one.name for one in view.nodes if (one in view.labelled()) is not (plan.verb == "add")]
+    node = node or (plan.target.node if view.node(plan.target.node) else fitting[-1])
     return (as_book(other_member_leads(plan, view, node), view, name, lines),)
-
-
-def _other(view: ClusterView, verb: str) -> str:
-    """The lab's last node with the part that the node of ``verb`` has."""
-    members = view.labelled()
-    return next(node.name for node in reversed(view.nodes) if (node in members) is not (verb == "add"))
 
 
 def _on_labs(

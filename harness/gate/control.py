@@ -32,7 +32,9 @@ def excuse(story: Story, verb: str, controls: Controls | None = None) -> str:
         return "it stops at a command that fails after the fault, and only its later steps are missing"
     if fault_catalogue.named(hits[0].trouble).hands is not None:
         return ""
-    if _repaired_is_gone(story, verb):
+    # The pod of a dead node stays until its kubelet answers (Kubernetes documentation, Pod Lifecycle).
+    is_lost = hits[0].trouble == "node-loss" and hits[0].node == run.case.wanted.node
+    if verb == "repair" and is_lost and all(reason.startswith(NOT_DONE) for reason in run.reasons):
         return "the node that is repaired lost its power for good: no repair can be done, and nothing else is wrong"
     return (controls or Controls()).reason(story.shortest)
 
@@ -49,12 +51,3 @@ def _needs_a_person(story: Story) -> str:
     if hit.trouble == "node-loss" and hit.node != run.case.wanted.node:
         return f"it stops where {hit.node} lost its power for good: that member has to be replaced first"
     return ""
-
-
-def _repaired_is_gone(story: Story, verb: str) -> bool:
-    """Whether a repair only waits for its own node, which was lost for good. ``kubectl delete pod`` waits too: the pod
-    of a dead node stays until its kubelet answers (Kubernetes documentation, Pod Lifecycle: Termination of Pods)."""
-    run = story.shortest
-    (hit,) = run.case.hits
-    lost = hit.trouble == "node-loss" and hit.node == run.case.wanted.node
-    return verb == "repair" and lost and all(reason.startswith(NOT_DONE) for reason in run.reasons)

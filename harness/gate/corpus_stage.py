@@ -55,11 +55,12 @@ def read(directory: Path) -> tuple[Entry, ...]:
 
 
 def known_scenarios(entries: Sequence[Entry], verb: str) -> list[KnownScenario]:
-    """Those for ``verb`` in which the guarded procedure must end well, each once."""
+    """The situations for ``verb`` in which the guarded procedure must end well, each once."""
     found: dict[tuple[Case, ...], KnownScenario] = {}
     for entry in entries:
         for replay in entry.replays:
-            tries = sorted((one for one in replay.tries if _plain(one)), key=lambda one: one.procedure != "guarded")
+            plain = (one for one in replay.tries if not one.case.mutation and one.case.wanted.given is None)
+            tries = sorted(plain, key=lambda one: one.procedure != "guarded")
             if not tries or tries[0].procedure != "guarded" or not set(tries[0].ends) <= GOOD:
                 continue
             case = tries[0].case
@@ -69,19 +70,17 @@ def known_scenarios(entries: Sequence[Entry], verb: str) -> list[KnownScenario]:
     return list(found.values())
 
 
-def _plain(one: Try) -> bool:
-    return not one.case.mutation and one.case.wanted.given is None
-
-
 def cases(
     subject: Subject, known: Sequence[KnownScenario], profiles: Sequence[Versions]
 ) -> Iterator[tuple[ClusterVariant, Case]]:
     """The subject in every situation that it fits, each run once. A release is taken from ``profiles`` where all of
     them have the same."""
     seen: set[Case] = set()
+    releases = {name: {getattr(row, name) for row in profiles} for name in ("kubernetes", "kube_ovn", "ovs")}
+    asked = {name: next(iter(values)) for name, values in releases.items() if len(values) == 1}
     for situation in known:
         case = situation.tries[0].case
-        spec = replace(as_installed(subject.base, case.spec), versions=_asked(case.spec.versions, profiles))
+        spec = replace(as_installed(subject.base, case.spec), versions=replace(case.spec.versions, **asked))
         if subject.sizes and spec.members not in subject.sizes:
             continue
         blank = replace(case, wanted=Wanted("guarded", situation.verb, ""), spec=spec, hits=())
@@ -123,11 +122,6 @@ def carried(hit: PlannedFault, theirs: Plan, plan: Plan) -> PlannedFault:
         return replace(hit, step=names.index(key) + 1)
     share = (hit.step - 1) / max(1, len(steps) - 1)
     return replace(hit, step=1 + round(min(1.0, share) * (len(names) - 1)))
-
-
-def _asked(own: Versions, profiles: Sequence[Versions]) -> Versions:
-    only = {name: {getattr(row, name) for row in profiles} for name in ("kubernetes", "kube_ovn", "ovs")}
-    return replace(own, **{name: next(iter(values)) for name, values in only.items() if len(values) == 1})
 
 
 def _shape(situation: KnownScenario, case: Case, view: ClusterView) -> ClusterVariant:

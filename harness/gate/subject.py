@@ -74,7 +74,7 @@ class Subject:
     typed: bool = False
     """Whether a lab may carry out the lines that can't be simulated, so that the page is better typed there."""
     arguments: tuple[str, ...] = ()
-    """Of a program that is run."""
+    """The arguments of a program that is run."""
     example: WrittenFor | None = None
     """The cluster that the file describes, where it is meant for others too."""
     _made: dict[tuple[ClusterVariant, int | None], Case] = field(default_factory=dict)

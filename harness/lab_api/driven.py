@@ -18,7 +18,7 @@ LOOK = 0.003
 """Seconds between two looks whether the script waits, while it may wait for cluster time."""
 
 SELDOM = 0.015
-"""The same while nobody has asked for that."""
+"""Seconds between two looks at a script that does not wait for cluster time."""
 
 SETTLES = 0.15
 """Seconds for which a client that is still connected has to rest after a request before cluster time goes on: kubectl
@@ -28,7 +28,7 @@ SETTLES_WITHIN = 3.0
 """Seconds after a request from which on cluster time goes on all the same: some clients never rest for so long."""
 
 LOOKS = 3
-"""So many looks in a row must find it waiting."""
+"""Looks in a row that must find the script waiting before cluster time goes on."""
 
 REQUEST = 0.05
 """Cluster seconds that each request takes."""

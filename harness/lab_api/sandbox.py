@@ -97,7 +97,7 @@ class Sandbox:
     sockets: tuple[socket.socket, ...]
     channel: socket.socket
     kubectls: set[str] = field(default_factory=set)
-    """Those that ran at the last look, by process id: they have a clock of their own."""
+    """The ids of the kubectl processes that ran at the last look: they have a clock of their own."""
 
     def begin(self) -> None:
         """Let it run."""

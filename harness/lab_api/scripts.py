@@ -63,7 +63,7 @@ SHORT = 300.0
 TAKES = 1.0
 """Cluster seconds that a server needs at least to end."""
 GROUPS = ("masters", "master", "control_plane", "kube_control_plane", "kube_master", "ovn_central")
-"""Of an Ansible inventory: those that have every member."""
+"""The groups of the lab's Ansible inventory that have every member."""
 RECOVERS = 300.0
 """Cluster seconds in which pods may become Ready again when a fault is over."""
 LARGEST = 20_000
@@ -94,7 +94,7 @@ class Ran:
     """Each kubectl and ssh that it called, once; ``last`` is the last of them."""
     last: Asked | None = None
     made: tuple[tuple[int, Step], ...] = ()
-    """Of a run without a fault: what its changes did, each with the change's number."""
+    """What the changes of a run without a fault did, each with the change's number."""
 
     @property
     def faults(self) -> tuple[str, ...]:
@@ -176,7 +176,7 @@ class Ran:
         return self.blamed.line if self.blamed is not None else 0
 
     def summary(self, case: Case) -> RunSummary:
-        """The same as of a procedure's run."""
+        """The run in the form that a rehearsal of a procedure has."""
         history, recording = self.judged.history, self.judged.recording
         lowest = min(self.judged.lowest.values(), default=0)
         unsafe = self.judged.end.lost or self.judged.end.violations or (lowest < 0 and not self.leaderless)

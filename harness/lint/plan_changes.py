@@ -37,7 +37,8 @@ def changes(looked: Looked) -> Iterator[Change]:
     if not order or order == steps:
         return
     lines = [written.line for written in looked.book.steps] + [looked.end]
-    kept = _kept(order, steps)
+    blocks = SequenceMatcher(None, steps, order, autojunk=False).get_matching_blocks()
+    kept = {block.b + more: block.a + more for block in blocks for more in range(block.size)}  # still in their order
     moved = _moved(order, steps, kept)
     places = {**kept, **moved}
     for number, step in enumerate(order):
@@ -79,14 +80,8 @@ def _may_pass(step: Step, other: Step, *, is_first: bool) -> bool:
     return step == other or (bool(interchangeable(step, other)) and (other.read_only or not is_first))
 
 
-def _kept(order: Sequence[Step], steps: Sequence[Step]) -> dict[int, int]:
-    """Steps in the same order as before: number in ``order`` -> place in ``steps``."""
-    blocks = SequenceMatcher(None, steps, order, autojunk=False).get_matching_blocks()
-    return {block.b + more: block.a + more for block in blocks for more in range(block.size)}
-
-
 def _moved(order: Sequence[Step], steps: Sequence[Step], kept: dict[int, int]) -> dict[int, int]:
-    """The same of steps that are at another place."""
+    """Steps that are at another place: number in ``order`` -> place in ``steps``."""
     moved: dict[int, int] = {}
     for number, step in enumerate(order):
         free = (place for place, other in enumerate(steps) if other == step and place not in kept.values())

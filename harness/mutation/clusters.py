@@ -88,15 +88,12 @@ def there(mutation: str, usual: Plan, plan: Plan) -> str:
     kind, _, key = mutation.partition(" ")
     if key in mutations.keys(plan):
         return mutation
-    places = [[n for n, step in enumerate(one.steps) if type(step) is _type(usual, key)] for one in (usual, plan)]
+    wanted = type(usual.steps[mutations.keys(usual).index(key)])
+    places = [[n for n, step in enumerate(one.steps) if type(step) is wanted] for one in (usual, plan)]
     if len(places[0]) != len(places[1]):
         return ""
     at = places[1][places[0].index(mutations.keys(usual).index(key))]
     return f"{kind} {mutations.keys(plan)[at]}"
-
-
-def _type(plan: Plan, key: str) -> type:
-    return type(plan.steps[mutations.keys(plan).index(key)])
 
 
 def spoiled(ground: MutantCluster, case: Case, mutation: str) -> Case:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import shlex
 from collections.abc import Iterator, Sequence
 from dataclasses import asdict
 from typing import Any
@@ -33,7 +34,8 @@ def gate_lines(all_found: Sequence[GateResult], *, details: bool = True) -> list
 def _one(found: GateResult, *, details: bool) -> Iterator[str]:
     yield verdict_line(found)
     if found.errors and found.subject.file:
-        yield f"next: ovnswap lint {found.subject.file}"
+        arguments = ["--", *found.subject.arguments] if found.subject.arguments else []
+        yield f"next: {shlex.join(['ovnswap', 'lint', found.subject.file, *arguments])}"
     elif found.stories:
         yield f"next: {replay_line(found, found.stories[0].shortest.case)}"
     yield ""

@@ -70,7 +70,7 @@ class Example:
         return found
 
     def filled(self, home: ClusterSpec) -> Example:
-        """The same, with the names and ids that the nodes of ``home`` have where the file tells none."""
+        """A copy with the names and ids that the nodes of ``home`` have where the file tells none."""
         named = dict(self.nodes)
         named |= {name: address for name, address in home.nodes if address not in self.nodes.values()}
         shown = {(one.database, one.begins[:4]): one.address for one in home.ids}

@@ -99,7 +99,9 @@ def cluster(section: Section, example: Example, usual: ClusterSpec, text: str, *
     ids = [digits for database in DATABASES for digits in _kicked(section.calls, database)]
     named = _named(section)
     if not (listed or kicked or ids or named or shown or told.addresses):
-        return _usual(section, usual)
+        spec = replace(usual, members=_others(section) + (section.verb != "add"), spares=1)
+        node = spec.node_names()[0 if section.verb == "recover" else spec.members - (section.verb != "add")]
+        return WrittenFor(section.verb, section.line, node, spec, False)
     new, comes = section.newcomer, ""
     if section.verb == "replace":
         fresh = [one for one in listed if shown and one not in shown]
@@ -129,12 +131,6 @@ def cluster(section: Section, example: Example, usual: ClusterSpec, text: str, *
     )
     literal = section.verb == "replace" or (not example.nodes and bool(listed or kicked or ids))
     return WrittenFor(section.verb, section.line, names.get(address, _called(address)), spec, literal, bool(own))
-
-
-def _usual(section: Section, usual: ClusterSpec) -> WrittenFor:
-    spec = replace(usual, members=_others(section) + (section.verb != "add"), spares=1)
-    node = spec.node_names()[0 if section.verb == "recover" else spec.members - (section.verb != "add")]
-    return WrittenFor(section.verb, section.line, node, spec, False)
 
 
 def _others(section: Section) -> int:
@@ -257,8 +253,8 @@ def _names(
 
 
 def _ids(section: Section, address: str, members: Sequence[str], example: Example) -> tuple[ServerId, ...]:
-    """Of the members: as a status in the file shows them; one that is kicked and not shown is the leaver's, and a
-    second one that of another member."""
+    """The members' server ids, as a status in the file shows them. An id that is kicked and not shown is the leaver's;
+    a second such id is another member's."""
     found: list[ServerId] = []
     for database in DATABASES:
         shown = {at: digits for (of, digits), at in reversed(example.ids.items()) if of is database}

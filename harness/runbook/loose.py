@@ -73,7 +73,7 @@ def pieces(line: str, below: str = "") -> list[Piece]:
 
 
 def _cells(line: str) -> list[str]:
-    """Of a row of a table; [] for other lines."""
+    """The cells of a row of a table; [] for other lines."""
     stripped = line.strip()
     if re.fullmatch(r"\|.*\|", stripped) or re.match(r"\d+[.)]?\s*\|", stripped):
         return [cell.replace("\\|", "|").strip() for cell in re.split(r"(?<!\\)\|", stripped.strip("|"))]
@@ -116,20 +116,14 @@ def _bare(line: str, below: str) -> list[Piece]:
     typed = _MARK.fullmatch(before) or re.search(r"[:：→]\s*['\"“`*]*$", before) or _ITEM.match(stripped)
     if before and _told(text, before, below):
         return []
-    text = _trimmed(text, before)
+    for opening, closing in ("''", '""', "“”", "‘’", "()", "**", "__"):  # without what closes a quotation or a sentence
+        if before.rstrip()[-1:] == opening:
+            text = text.rstrip(" .,;:").rstrip(closing)
+    text = re.sub(r"(?<=[^\s./])[.;:,。；：，]+$", "", text)
     if typed and not _is_sentence(text):
         return [Piece(text)]
     spoken = (commands.spoken(stripped[at:]) for at in places if not _told(stripped[at:], stripped[:at], below))
     return [Piece(words, aside=ASIDE) for words in spoken if words]
-
-
-def _trimmed(text: str, before: str) -> str:
-    """Without what closes a quotation or a sentence."""
-    opened = before.rstrip()[-1:]
-    for opening, closing in ("''", '""', "“”", "‘’", "()", "**", "__"):
-        if opened == opening:
-            text = text.rstrip(" .,;:").rstrip(closing)
-    return re.sub(r"(?<=[^\s./])[.;:,。；：，]+$", "", text)
 
 
 def _is_sentence(text: str) -> bool:

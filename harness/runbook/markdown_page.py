@@ -121,17 +121,15 @@ class _Page:
                 self._machines = self._above("" if self._closing else line.replace(piece.text, " ")) or self._machines
                 prose = " ".join(self._prose)
                 one = Typed(number, text, prose, piece.host, piece.aside, above=self._machines)
-                yield one if piece.aside else self._typed(one)
+                if not piece.aside:
+                    self._last, self._prose = one, []
+                    self._printed.end()
+                yield one
 
     def _above(self, line: str) -> str:
         """The machines that the rest of a command's own ``line``, or the paragraph above it names."""
         paragraph = "\n".join(self._prose).rstrip().rpartition("\n\n")[2]
         return machines.named(line) or machines.named(paragraph.replace("\n", " "))
-
-    def _typed(self, one: Typed) -> Typed:
-        self._last, self._prose = one, []
-        self._printed.end()
-        return one
 
     def _note(self, line: str, number: int) -> None:
         """A line without a command: it was printed by the last one, or is prose."""
@@ -164,7 +162,7 @@ class _Page:
         return True
 
     def _inside(self, line: str) -> list[loose.Piece]:
-        """Of a line in a block: a command, or something unknown that is to be typed."""
+        """What a line in a block has: a command, or something unknown that is to be typed."""
         stripped = line.strip()
         if found := prompted(stripped):
             text, host = found

@@ -39,7 +39,7 @@ _LINE = re.compile(
     )
 )
 _HEADER = re.compile(r"[A-Z][A-Z()_-]+(?:\s+[A-Z(][A-Z()_-]*)+")
-"""Of a table, as kubectl prints it."""
+"""The first line of a table, as kubectl prints it."""
 
 
 class Output:

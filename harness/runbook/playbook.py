@@ -26,7 +26,7 @@ _PLAY = re.compile(r"^ *(?:- +)?(?:hosts:|state: *absent)", re.MULTILINE)
 _UNQUOTED = re.compile(r"^( *(?:- +)?[a-z_][\w.]*: +)((?:[^\s'\"|>\[{&*!#].*: |\{\{).*)$", re.MULTILINE)
 """Values that YAML takes for something else than text: people forget their quotes."""
 _MOST_NODES = 50_000
-"""Of a playbook's YAML, with what aliases repeat: a long one has two thousand."""
+"""Nodes of a playbook's YAML, with what aliases repeat: a long playbook has two thousand."""
 _KEYWORDS = frozenset(
     (
         *("any_errors_fatal", "args", "async", "become", "become_exe", "become_flags", "become_method", "become_user"),
@@ -37,7 +37,7 @@ _KEYWORDS = frozenset(
         *("always", "rescue"),  # of a block
     )
 )
-"""Of a task, beside ``with_...`` and its module."""
+"""The keys of a task, beside ``with_...`` and its module."""
 _TASKS = ("pre_tasks", "roles", "tasks", "post_tasks", "handlers")
 _QUIET = frozenset(
     (
@@ -208,7 +208,8 @@ def _task(item: _Map, play: _Play) -> Iterator[Typed]:
         if command is None:
             yield _unread(item, module, _UNKNOWN)
         elif command:
-            text = _repeated(_filled(command, play.variables), item)
+            filled = re.sub(r"\{\{ *(\w+) *\}\}", lambda found: play.variables.get(found[1], found[0]), command)
+            text = _repeated(filled, item)
             aside = _CONDITION if play.condition else ""
             yield Typed(item.lines[module], text, host=play.hosts, aside=aside, alone=True)
 
@@ -278,10 +279,6 @@ def _command(module: str, given: Mapping[str, Any]) -> str | None:
             return "reboot"
     verb = {"started": "start", "stopped": "stop", "restarted": "restart"}.get(str(state), "status")
     return f"systemctl {verb} {given.get('name')}"
-
-
-def _filled(text: str, variables: Mapping[str, str]) -> str:
-    return re.sub(r"\{\{ *(\w+) *\}\}", lambda found: variables.get(found[1], found[0]), text)
 
 
 def _repeated(text: str, item: _Map) -> str:

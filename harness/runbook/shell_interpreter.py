@@ -47,7 +47,7 @@ _UNREAD = "shell that can be read: is something not closed here?"
 BEFORE = f"<replicas@{CENTRAL}>"
 """How many replicas ovn-central has when a script looks."""
 COUNTED = r"grep .*-\w*c|wc -l"
-"""Of a pipe that counts lines."""
+"""Matches a pipe that counts lines."""
 _REPLICAS = re.compile(r" get deploy\S*[ /](\S+) .*\.spec\.replicas\b")
 _PICKED = re.compile(r"(?:spec\.nodeName=|\bget nodes?[ /]|grep (?:-\S+ )*)([\w.<>@ -]+?)(?= |$|,)|(<[^<>]*>)")
 _LOOK_UP = "a plain value, or ID=$(kubectl ko nb status | ... $IP ...)"

@@ -122,7 +122,8 @@ class Reader(CommandLine):
     def _pipeline(self, node: Node) -> None:
         first, *rest = (child for child in node.named_children if child.type != "comment")
         behind = [self._command(one) if one.type == "command" else [source(one)] for one in rest]
-        if behind and behind[-1][:1] == ["xargs"] and (deleted := commands.deleted(self._plain(first), behind)):
+        is_handed_on = behind and behind[-1][:1] == ["xargs"] and first.type == "command"
+        if is_handed_on and (deleted := commands.deleted(self._command(first), behind)):
             return self._add(deleted, node, None)
         calls = self._tried([first])
         unclear = next((one for one in calls if isinstance(one, Unclear)), None)
@@ -131,9 +132,6 @@ class Reader(CommandLine):
         if not all(is_filter(words) for words in behind) or not all(map(looks, calls)):
             raise Unread("a command without a pipe: only what status, get and the like show may go through one")
         return self._statement(first)
-
-    def _plain(self, node: Node) -> list[str]:
-        return self._command(node) if node.type == "command" else []
 
     def _for(self, node: Node) -> None:
         body, name = part(node, "body"), node.child_by_field_name("variable")

@@ -16,7 +16,7 @@ LEAVE = ("continue", "break")
 
 
 def name_of(node: Node) -> str:
-    """Of a command; "" for other statements."""
+    """The name of a command; "" for other statements."""
     name = node.child_by_field_name("name") if node.type == "command" else None
     return source(name) if name is not None else ""
 

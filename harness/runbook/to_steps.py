@@ -48,7 +48,8 @@ def bind(section: Section, binding: Binding) -> tuple[list[tuple[Step, Call]], l
             unclear.append(Unclear(call.line, call.text, f"namespace {ours}, not {call.namespace}", why))
             continue
         try:
-            found += [(reader.step(one), call) for one in _on_each(call, binding)]
+            nodes = [node.name for node in binding.view.labelled()] if call["node"] == EVERY else [call["node"]]
+            found += [(reader.step(replace(call, parts={**call.parts, "node": node})), call) for node in nodes]
         except Unplaced:
             untried.append(Untried(call.line, call.text, UNPLACED))
         except Unbound as error:
@@ -58,13 +59,6 @@ def bind(section: Section, binding: Binding) -> tuple[list[tuple[Step, Call]], l
 
 class Unplaced(Exception):
     """Files are taken away on a machine that nothing names."""
-
-
-def _on_each(call: Call, binding: Binding) -> list[Call]:
-    """``call`` for every machine on which it is typed."""
-    if call["node"] != EVERY:
-        return [call]
-    return [replace(call, parts={**call.parts, "node": node.name}) for node in binding.view.labelled()]
 
 
 class _Reader:

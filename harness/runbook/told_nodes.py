@@ -47,7 +47,7 @@ class ToldNodes:
 
     @property
     def addresses(self) -> list[str]:
-        """Of the members: the first of the longest lists, which is NODE_IPS; without a list, those of named nodes."""
+        """The members' addresses: the first longest list, which is NODE_IPS; without a list, the named nodes'."""
         if self.lists:
             return [*max(self.lists, key=len)]
         return [*self.nodes.values()] if len(self.nodes) > 1 else []
@@ -59,7 +59,8 @@ class ToldNodes:
         called = [at for at, words in alone.items() if re.search(own, words) and not re.search(opposite, words)]
         listed = self.addresses
         differ = [at for at in listed if at != other and any(at not in one for one in self.lists)]
-        unnamed = [at for at in alone if at not in self.nodes.values() and (not listed or _near(at, listed[0]))]
+        network = ".".join([*listed[0].split(".")[:2], ""]) if listed else ""  # a name server is mostly in another one
+        unnamed = [at for at in alone if at not in self.nodes.values() and at.startswith(network)]
         if found := [*called, *(unnamed if len(unnamed) == 1 else ()), *differ]:
             return found[0]
         if not (joins and listed):
@@ -67,8 +68,3 @@ class ToldNodes:
         numbers = [int(ipaddress.ip_address(at)) for at in listed]
         put_first = len(listed) > 2 and sorted(numbers) == [*numbers[1:], numbers[0]]
         return listed[0 if put_first else -1]
-
-
-def _near(address: str, member: str) -> bool:
-    """Whether both are in one network of 65,536 addresses: a name server or a registry is mostly elsewhere."""
-    return address.split(".")[:2] == member.split(".")[:2]

@@ -13,7 +13,7 @@ if TYPE_CHECKING:
     from yaml import Node
 
 _JOB = re.compile(r"\s*(?:@[a-z]+|[\d*][\d*/,-]*(?:\s+[\w*/,-]+){4})\s+(?:[a-z]+\s+(?=/)|root\s+)?(\S.*)")
-"""Of a crontab: when, in /etc/cron.d as whom, and the command (crontab(5))."""
+"""A line of a crontab: when, in /etc/cron.d as whom, and the command (crontab(5))."""
 _RUNS_SHELL = re.compile(r"(?m)^(?:jobs:|kind: *(?:Cron)?Job\b)|^ +script:\s*$")
 _ANSIBLE = re.compile(r"(?m)^- ")
 _EXPRESSION = re.compile(r"\$\{\{ *(?:[\w-]+\.)*([\w-]+) *\}\}")
