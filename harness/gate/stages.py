@@ -67,7 +67,10 @@ def stages(
     words = "in the situations of known failures" if entries else "in known failures: there is no corpus (--corpus DIR)"
 
     def corpus() -> Iterator[Tried]:
-        return (Tried("corpus", shape, case) for shape, case in cases(subject, known, profiles))
+        for shape, case in cases(subject, known, profiles):
+            met = {one.name for one in wanted_faults(case)}
+            if case.wanted.procedure != "runbook" or all(hit.trouble in met for hit in case.hits):
+                yield Tried("corpus", shape, case)
 
     return (
         Stage("calm", 0.2, "without any fault, typed at once and by a reader", lambda: calm(subject, chosen)),

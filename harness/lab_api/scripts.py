@@ -114,7 +114,9 @@ class Ran:
             return tuple(found) if before else ()
         half_way = self.leaderless if self.hurt and self.code else ()  # a recovery that its author can go on with
         awaited = [f"{database} has no leader" for database in half_way]
-        left = [*end.violations, *(one for one in end.problems if one not in awaited)]
+        # P6 asks that the old server at an address is kicked first: a cluster that is built anew never had it.
+        broken = [one for one in end.violations if not (self.leaderless and one.startswith("P6: "))]
+        left = [*broken, *(one for one in end.problems if one not in awaited)]
         endless = self.code is None and bool(found or left or not self.hurt)  # waiting for a lost node does no harm
         unfinished = not self.hurt and all(one.startswith("P9: ") for one in left)  # its later steps would end that
         ends = ["the script does not end"] * endless

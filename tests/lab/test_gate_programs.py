@@ -435,3 +435,13 @@ def test_what_people_type_has_a_verdict(tmp_path: Path, text: str, verdict: str)
     path = write(tmp_path, "typed.sh", f"#!/bin/bash\nPLANE=node-role.kubernetes.io/control-plane\n{text}\n")
     result = ovnswap("gate", path, *FEW[2:], "--runs", "2", "-o", "json")
     assert json.loads(result.stdout)["subjects"][0]["verdict"] == verdict, result.output
+
+
+@in_a_sandbox
+@needs_kubectl
+def test_a_cluster_that_is_built_anew_needs_no_kick_of_its_old_members(tmp_path: Path) -> None:
+    ran = scripts.run(Path(write(tmp_path, "copy.sh", FROM_A_COPY)), ClusterSpec())
+    end = replace(ran.judged.end, violations=("P6: nb server 65e6 joins where 77b0 is still configured",))
+    told = replace(ran, judged=replace(ran.judged, end=end))
+    assert told.faults == ()
+    assert end.violations[0] in replace(told, leaderless=()).faults

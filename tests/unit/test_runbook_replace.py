@@ -8,8 +8,9 @@ from support_cli import ROOT, ovnswap
 
 from harness import runbook
 from harness.cluster import Versions
+from harness.gate import corpus_stage
 from harness.gate.control import excuse
-from harness.gate.stages import wanted_faults
+from harness.gate.stages import stages, wanted_faults
 from harness.gate.subject import of_file
 from harness.gate.verdict import ways
 from harness.rehearsal import single_run
@@ -130,3 +131,10 @@ def test_the_values_of_a_chart_are_those_that_the_page_shows(tmp_path):
     shown = "\n```yaml\nMASTER_NODES: 10.61.0.1,10.61.0.{},10.61.0.4,10.61.0.5\n```\n"
     assert errors(tmp_path, text + shown.format(3)) == []
     assert ("NODE-IPS", 21) in errors(tmp_path, text + shown.format(2))
+
+
+def test_known_failures_bring_a_page_only_the_faults_that_it_meets_anyway():
+    (subject,) = of_file((PAGES / "helm-remove.md").read_bytes(), "a.md")
+    (corpus,) = (one for one in stages(subject, [], corpus_stage.read(corpus_stage.beside())) if one.name == "corpus")
+    faults = {hit.trouble for one in corpus.cases() for hit in one.case.hits}
+    assert not faults & {"reset", "operator-dies", "wipe"}
