@@ -76,12 +76,13 @@ def cases(
     """The subject in every situation that it fits, each run once. A release is taken from ``profiles`` where all of
     them have the same."""
     seen: set[Case] = set()
+    sizes = (subject.base.members,) if subject.file and subject.base.nodes else subject.sizes  # its own cluster's
     releases = {name: {getattr(row, name) for row in profiles} for name in ("kubernetes", "kube_ovn", "ovs")}
     asked = {name: next(iter(values)) for name, values in releases.items() if len(values) == 1}
     for situation in known:
         case = situation.tries[0].case
         spec = replace(as_installed(subject.base, case.spec), versions=replace(case.spec.versions, **asked))
-        if subject.sizes and spec.members not in subject.sizes:
+        if sizes and spec.members not in sizes:
             continue
         blank = replace(case, wanted=Wanted("guarded", situation.verb, ""), spec=spec, hits=())
         try:

@@ -138,3 +138,5 @@ def test_known_failures_bring_a_page_only_the_faults_that_it_meets_anyway():
     (corpus,) = (one for one in stages(subject, [], corpus_stage.read(corpus_stage.beside())) if one.name == "corpus")
     faults = {hit.trouble for one in corpus.cases() for hit in one.case.hits}
     assert not faults & {"reset", "operator-dies", "wipe"}
+    subject.sizes = ()  # as with a cluster's file
+    assert {one.shape.members for one in corpus.cases()} <= {5}
