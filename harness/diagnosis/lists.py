@@ -75,7 +75,7 @@ def typed(view: ClusterView, about: Iterable[str], *, begun: bool = False) -> tu
     """The commands that set all lists right, if one of them is wrong for one of the hosts ``about``; or at all, if that
     names none. ``begun``: a run that is not over has set them, so only a listed member's pod is brought back."""
     found = list(changes(view))
-    if (begun or is_held(view)) and not any(isinstance(step, StopCentral) for step, _ in found):
+    if begun and not any(isinstance(step, StopCentral) for step, _ in found):
         podless = {host for host in view.node_ips if view.central_pod(view.name_at(host)) is None}
         podless &= health.all_member_hosts(view) or podless
         found = [(step, hosts) for step, hosts in found if isinstance(step, Label | Scale) and hosts & podless]

@@ -36,7 +36,8 @@ def no_copy(
         lost = " ".join(f"--gone {name}" for name in away)
         todo = f"start {_and(away)}, and look again; where a disk is lost for good: the same with {lost}"
         return BadInput(left, why=f"{_and(away)} may have one", todo=todo)
-    backup = f"{_anew(view, missing, here)}; then put a backup back: ovnswap plan restore FILE"
+    placed = [node for node in here if node in view.labelled()]
+    backup = f"{_anew(view, missing, placed)}; then put a backup back: ovnswap plan restore FILE"
     unread = [(node, database) for node in here for database in missing if _is_unread(view, node, database, look)]
     if not unread:
         former = "a node that was a member once may still have files, and --copy NODE looks there"

@@ -118,7 +118,7 @@ def recover(view: ClusterView, gone: tuple[str, ...], copy: str, look: Look) -> 
         lost = found
     chosen = _chosen(view, lost, copy, asked)
     away = _away(view, [loss for loss in lost if loss.is_lost], gone, files)
-    return _plan(view, lost, chosen, tuple(gone), away, asked)
+    return _plan(view, lost, chosen, tuple(gone), away, asked, copies)
 
 
 def _waiting_for_a_lone_leader(view: ClusterView, database: Database) -> Plan | None:
@@ -309,7 +309,13 @@ def _started_again(view: ClusterView, found: list[Loss]) -> Plan:
 
 
 def _plan(
-    view: ClusterView, lost: list[Loss], chosen: Node, gone: tuple[str, ...], away: tuple[str, ...], asked: str
+    view: ClusterView,
+    lost: list[Loss],
+    chosen: Node,
+    gone: tuple[str, ...],
+    away: tuple[str, ...],
+    asked: str,
+    copies: Iterable[DatabaseCopy],
 ) -> Plan:
     """``asked`` is the command's verb with its options."""
     databases = tuple(loss.database for loss in lost)
@@ -338,7 +344,11 @@ def _plan(
     for loss in lost:
         unmoved = (one for one in loss.copies if dict(one.members).get(one.server_id) not in dead)
         stay = {one.node for one in unmoved} if not loss.is_lost else set()
-        out_of_use = [node for node in others if node.name not in stay]
+        # A node in no list that keeps the cluster which is given up would look like the last copy afterwards.
+        given_up = [status.cluster_id for database, _, status in founded if database is loss.database]
+        strays = {one.node for one in copies if one.cluster_id in given_up and not one.is_kept} - {chosen.name}
+        outside = [node for node in view.nodes if node.name in strays and node not in others]
+        out_of_use = [node for node in (*others, *outside) if node.name not in stay]
         typed += [steps.SetOldAside(loss.database, node.name, node.address, view.directory) for node in out_of_use]
     if whole:
         for number, node in enumerate((chosen, *others), start=1):

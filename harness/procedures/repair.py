@@ -142,7 +142,8 @@ def _stalls(view: ClusterView, database: Database, node: Node, found: Ills) -> b
     others = health.running_hosts(view, database).intersection(members) - {node.address}
     first = next((host for host in view.node_ips if host != node.address), "")  # with no file it would found a cluster
     is_needed = node.address in members and len(others) + 1 == majority(len(members))
-    return database not in found.all and is_needed and first in others
+    is_kicked = not any(stale_entries(view, db, node.address) for db in found.all)  # a silent one may be down
+    return database not in found.all and is_kicked and is_needed and first in others
 
 
 def _is_stall(check: Check, stalled: tuple[Database, ...]) -> bool:

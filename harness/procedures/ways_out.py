@@ -30,7 +30,7 @@ DOES = {
 """What the plan for each verb does about what is wrong."""
 
 
-OPEN = ("AWAY", "MAJORITY", "LEFT", "Q-ROLL")
+OPEN = ("AWAY", "MAJORITY", "LEFT", "FIRST", "Q-ROLL")
 """Checks of plans that say what is in their way, and name nothing that was tried."""
 _NO_COPY = re.compile(r"no copy of [^:]*: (?!start )")
 _ONLY_START = re.compile(r"start [^;]* again")
@@ -99,6 +99,9 @@ class WaysOut:
             return self._with_last_copy(check)
         if check.todo and check.id != "PODS":
             return check
+        if not (tried or self._begun) and lists.is_held(self._view) and (rest := self.rest_of_change()):
+            held = "a plan of ovnswap holds the rollout: ask who is at it; if nobody is"
+            return replace(check, todo=f"{held}: ovnswap plan {rest.typed}", commands=())
         nodes = self._nodes(check)
         dead = bool(check.hosts and nodes) and not any(node.ready for node in nodes)  # no list gives these their pods
         if not dead and (typed := lists.typed(self._view, check.hosts, begun=self._begun)):
@@ -112,7 +115,7 @@ class WaysOut:
         found, down = self._granted(check, tried), [node.name for node in nodes if not node.ready]
         if moved and not down:
             return replace(found, todo=f"{moved}; if that can't be, {found.todo}" if found.todo else moved)
-        if not down:
+        if not down or (found.todo.startswith("start ") and not _ONLY_START.fullmatch(found.todo)):
             return found
         other = found.todo if not found.todo.startswith("start ") else ""
         gone = f"; if {'it is' if len(down) == 1 else 'they are'} gone for good, {other}" if other else ""

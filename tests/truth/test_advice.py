@@ -53,9 +53,17 @@ def test_advice_harms_nobody_and_goes_in_no_circle(numbers: range) -> None:
         ("3+1@v1.14.25 lost:3 wiped:1", 5231),
         ("4+1 scaled:3 off:3", 5246),
         ("5+2 lost:4 lost:5", 1),
+        ("3+1 lost:3 damaged:2", 23014),
+        ("5+0 lost:1 half-page:2", 11056),
         ("5+1@v1.16.4 lost:1 readdressed:2", 1),
     ],
 )
 def test_states_that_once_went_wrong_lead_home(state: str, draw: int) -> None:
     end = play(draw, state)
     assert (end.kind, end.harm) == ("home", []), "\n".join([*end.story, end.line()])
+
+
+def test_a_recovery_leaves_no_copy_of_the_cluster_that_it_gives_up() -> None:
+    """Its first node has been taken out of NODE_IPS meanwhile."""
+    end = play(22011)
+    assert (end.kind, end.harm) == ("home", []), "\n".join(end.story)

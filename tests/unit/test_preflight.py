@@ -137,7 +137,9 @@ def test_another_node_half_out_or_half_in_is_refused_and_named() -> None:
     out = healthy(5).rollout_halfway(tuple(f"172.18.0.{i}" for i in (3, 4, 5, 6)), ())
     found = refused(plan_checks.halfway(out.view(), ()))
     assert [check.seen for check in found] == ["kube-ovn-control-plane5 is a member and not in NODE_IPS"]
-    back = way_out(out.view(), found[0])
+    assert way_out(out.view(), found[0]).todo.endswith("if nobody is: ovnswap plan remove kube-ovn-control-plane5")
+    edited = healthy(5).set_env("ovn-central", "NODE_IPS", "172.18.0.3,172.18.0.4,172.18.0.5,172.18.0.6")
+    back = way_out(edited.view(), found[0])
     assert "if kube-ovn-control-plane5 is to go: ovnswap plan remove kube-ovn-control-plane5" in back.todo
     assert 'NODE_IPS="172.18.0.3,172.18.0.4,172.18.0.5,172.18.0.6,172.18.0.7"' in back.commands[0]
     assert refused(plan_checks.halfway(out.view(), ("172.18.0.7",))) == []
