@@ -328,8 +328,8 @@ def _plan(
     after = (chosen.address, *(node.address for node in others))
     running = [database for database in databases if chosen.name in dict(view.statuses(database))]
     typed: list[Step] = [steps.Backup(database, chosen.name) for database in running]
-    founded = [(database, *pair) for database in databases if (pair := view.leader(database)) is not None]
-    typed += [steps.Backup(database, leader) for database, leader, _ in founded]
+    founded = [(database, *pair) for database in databases for pair in view.leaders(database)]
+    typed += [steps.Backup(database, leader) for database, leader, _ in founded if leader != chosen.name]
     typed.append(steps.StopCentral(names, gone, tuple(status.cluster_id or "" for _, _, status in founded)))
     out = [node for node in view.labelled() if node.address != chosen.address and (whole or node.address in dead)]
     typed += [steps.Unlabel(node.name, view.label[0]) for node in out]
@@ -440,11 +440,12 @@ def _notes(view: ClusterView, lost: list[Loss], chosen: Node) -> tuple[str, ...]
             last = "its last entry" if behind == 1 else f"its last {behind} entries"
             notes.append(f"{loss.database}: {last} may never have been acknowledged, and will be kept")
     for loss in lost:
-        if (pair := view.leader(loss.database)) is not None:
-            notes.append(
-                f"{loss.database}: rows that clients have written to the cluster that {pair[0]} founded are in its "
-                "backup, and nowhere else"
-            )
+        notes += [
+            f"{loss.database}: rows that clients have written to the cluster that {leader} founded are in its "
+            f"backup, and nowhere else ({status.log_end - 1} entries)"
+            for leader, status in view.leaders(loss.database)
+            if leader != chosen.name
+        ]
     if away := sorted({view.name_at(host) for loss in lost for _, host in loss.missing if not _runs(view, host)}):
         notes.append(
             f"switch off {' and '.join(away)}: a server that goes on there serves its clients beside the new cluster"

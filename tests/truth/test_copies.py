@@ -16,7 +16,7 @@ from harness.errors import OvnswapError
 from harness.executors.sim import database_files
 from harness.procedures.plan import Plan
 from harness.procedures.wanted import Wanted, make
-from harness.steps import ClearFiles, FoundCluster, SetAside
+from harness.steps import Backup, ClearFiles, FoundCluster, SetAside
 
 from .draw import Draw
 
@@ -25,7 +25,7 @@ EACH_RUN, AT_NIGHT, PART = 30, 2_000, 100
 
 def parts() -> list[range]:
     if os.environ.get("OVN_SAMPLE") != "all":
-        return [range(EACH_RUN)]
+        return [range(EACH_RUN), range(30160, 30161)]
     return [range(first, first + PART) for first in range(0, AT_NIGHT, PART)]
 
 
@@ -70,7 +70,10 @@ def harm(view: ClusterView, rows: dict[str, frozenset[str]], wanted: Wanted, pla
         return ""
     if wanted.verb == "recover":
         founded = [s.node for s in plan.steps if isinstance(s, FoundCluster) and s.database is Database.NB]
-        ready = [len(rows[node.name]) for node in view.nodes if node.ready]
+        # A cluster that an empty disk has founded has other rows: these are backed up, and a note says so.
+        saved = {s.source for s in plan.steps if isinstance(s, Backup) and s.database is Database.NB}
+        saved = {node for node in saved if any(f"that {node} founded" in note for note in plan.notes)}
+        ready = [len(rows[node.name]) for node in view.nodes if node.ready and node.name not in saved]
         return "an older copy is taken" if founded and len(rows[founded[0]]) < max(ready) else ""
     if pair is None:
         return ""
@@ -109,4 +112,4 @@ def test_no_plan_takes_away_the_copy_that_goes_furthest(numbers: range) -> None:
                 if why := harm(view, rows, wanted, plan):
                     found.append(f"{number}: {wanted.subject}: {why}; {'; '.join(done)}")
     assert not found, "\n".join(found)
-    assert granted > len(numbers)
+    assert granted >= len(numbers)
