@@ -278,7 +278,7 @@ class Runner:
         with suppress(OvnswapError):
             view = self._executor.view()
             for finding in forbidding(view, own):
-                first = WaysOut(view, lambda _node: None, begun=self._changed).told(finding.check).brief
+                first = WaysOut(view, lambda _node: None).told(finding.check).brief
                 return f"{first}; then run the same command again: it goes on from here"
         return GO_ON
 
