@@ -28,7 +28,7 @@ _MICROSECONDS = len("2026-01-01T00:00:00.000000Z")
 
 
 class Objects:
-    """``changed`` is set for a moment whenever something is new. ``watched`` has the kind of objects that each watcher
+    """``changed`` is set, and replaced, when something is new. ``watched`` has the kind of objects that each watcher
     wants to see, and ``news`` counts the changes of these. While it is ``silent``, watchers are told nothing."""
 
     def __init__(self, cluster: LabCluster, times: Times, authority: str = "") -> None:
@@ -118,7 +118,7 @@ class Objects:
     def _wake(self) -> None:
         """All who wait for changes."""
         self.changed.set()
-        self.changed.clear()
+        self.changed = asyncio.Event()  # the old one stays set for whoever is just beginning to wait
 
     def fall_silent(self, seconds: float) -> None:
         """Hold all events back for so long, as an API server does whose watch cache lags behind etcd."""

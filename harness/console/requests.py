@@ -297,7 +297,7 @@ class Requests:
         """A server-side apply."""
         if not config.get("kind") or not config.get("apiVersion"):
             raise answers.bad(f"invalid object type: /{config.get('apiVersion', '')}, Kind={config.get('kind', '')}")
-        config = {**config, "metadata": {"name": about.name} | (config.get("metadata") or {})}
+        config = {**config, "metadata": {"name": about.name} | _part(config, "metadata")}
         _meta(about, config)
         stored = about.resource.stored(config)
         if not about.part and not self.exists(about):
@@ -326,7 +326,7 @@ class Requests:
     def delete(self, about: Target, body: Any, wanted: Wanted) -> Object:
         """One object, or all that are chosen. ``body`` has DeleteOptions, or is an Eviction with them."""
         evicts, resource = about.part == "eviction", about.resource
-        options = {**wanted.query, **(((body or {}).get("deleteOptions") if evicts else body) or {})}
+        options = {**wanted.query, **(_part(body, "deleteOptions") if evicts else body or {})}
         _check_options("Delete", options)
         grace, orphans = options.get("gracePeriodSeconds"), options.get("orphanDependents") in (True, "true")
         how: Object = {
@@ -339,7 +339,7 @@ class Requests:
         else:
             items = [*filter(wanted.chosen, self._objects.listed(resource, about.namespace))]
         for number, item in enumerate(items):
-            _check_same(resource, item, options.get("preconditions") or {})
+            _check_same(resource, item, _part(options, "preconditions"))
             if self.exists(Target(resource, *key_of(item)[1:], "")):  # not gone with one before it
                 items[number] = self._objects.delete(resource, *key_of(item)[1:], evicts=evicts, policy=policy, **how)
         if not about.name:
@@ -357,13 +357,13 @@ class Requests:
         paths = (self._objects.definition(about.resource) or {}).get("subresources", {}).get("scale", {})
         if change is not None:
             new = change(_scale(item, paths))
-            patch = (new.get("spec") or {}).get("replicas", 0)
+            patch = _part(new, "spec").get("replicas", 0)
             if not isinstance(patch, int) or patch < 0:
                 why = f"spec.replicas: Invalid value: {json.dumps(patch)}: must be greater than or equal to 0"
                 raise answers.invalid(Resource("", "Scale", "autoscaling"), about.name, why)
             for word in reversed(paths.get("specReplicasPath", ".spec.replicas").split(".")[1:]):
                 patch = {word: patch}
-            patch["metadata"] = {"resourceVersion": (new.get("metadata") or {}).get("resourceVersion")}
+            patch["metadata"] = {"resourceVersion": _part(new, "metadata").get("resourceVersion")}
             where = about.resource, about.namespace, about.name, patches.merged(item, patch)
             item = self._objects.change(*where, wanted.manager, dry=wanted.dry)
         return _scale(item, paths)
@@ -434,6 +434,14 @@ class Requests:
 def _covers(about: Target, key: Key) -> bool:
     kind, namespace, _ = key
     return kind == about.resource.kind and about.namespace in ("", namespace)
+
+
+def _part(body: Object, name: str) -> Object:
+    """An object in a body that no schema is read for; {} if it is left out. Raises :class:`Refusal`."""
+    found = body.get(name) or {}
+    if not isinstance(found, dict):
+        raise answers.bad(f"json: cannot unmarshal {json.dumps(found)} into Go struct field {name} of type object")
+    return found
 
 
 def _meta(about: Target, body: Any) -> Object:

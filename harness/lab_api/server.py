@@ -51,6 +51,9 @@ NAME = "ovnswap-lab"
 VERBS = {"GET": "get", "POST": "create", "PUT": "update", "PATCH": "patch", "DELETE": "delete"}
 MADE_BY_PUT = (resources.ENDPOINTS, resources.EVENTS, resources.LEASES, resources.SERVICES)
 """A PUT makes such an object if it is not there."""
+TURNS = 5
+"""Turns of the event loop in which watchers get a change, before its answer is sent. kube-ovn-controller reads its own
+write from its cache a few milliseconds later, and never starts if it is not there (pkg/controller/init.go)."""
 SHELLS = (["sh"], ["bash"], ["/bin/sh"], ["/bin/bash"])
 
 
@@ -390,7 +393,7 @@ class ApiServer:
     async def _plain(self, request: web.Request, about: Target, wanted: Wanted) -> web.Response:
         resource, method = about.resource, request.method
         if method == "POST" and (resource.kind.endswith("Review") and resource.verbs == resources.CREATE):
-            spec = (await _body(request)).get("spec") or {}
+            spec = schemas.read(resource, await _body(request), unknown=wanted.warnings.append).get("spec", {})
             status = self.access.review(request[_USER], resource, spec)
             review = {"apiVersion": resource.api, "kind": resource.kind, "metadata": {}, "spec": spec, "status": status}
             return web.json_response(review, status=201)
@@ -410,6 +413,8 @@ class ApiServer:
             raise Refusal(405, "MethodNotAllowed", "the server does not allow this method on the requested resource")
         self._note(request, f"{method} {request.path}")
         code, answer = await self._changed(request, about, wanted)
+        for _ in range(TURNS if about.resource in self.objects.watched and not self.times.in_turn else 0):
+            await asyncio.sleep(0)
         warnings = [("Warning", f"299 - {json.dumps(text)}") for text in wanted.warnings]
         return web.json_response(answer, status=code, headers=warnings)
 

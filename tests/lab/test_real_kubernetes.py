@@ -212,6 +212,7 @@ REQUESTS: dict[str, tuple[Asked, ...]] = {
         Asked("PATCH", f"{RBAC}/namespaces/default/rolebindings/views", {"roleRef": {"name": "edit"}}, "merge"),
         Asked("POST", f"{RBAC}/namespaces/default/rolebindings", binding("all", "ClusterRole", "admin"), user=ROBOT),
         Asked("POST", "/apis/authentication.k8s.io/v1/tokenreviews", {"spec": {"token": "x"}}, "", "{.status.user}"),
+        Asked("POST", "/apis/authentication.k8s.io/v1/tokenreviews", {"spec": "x"}),
         Asked("POST", f"{CORE}/serviceaccounts/nobody/token", {}),
     ),
     "workloads": (
@@ -274,6 +275,7 @@ REQUESTS: dict[str, tuple[Asked, ...]] = {
         applied("two", "2"),
         applied("two&force=true", "2"),
         Asked("DELETE", f"{MAPS}/applied", {"preconditions": {"uid": "1"}}),
+        Asked("DELETE", f"{MAPS}/applied", {"preconditions": "x"}),
         Asked("DELETE", f"{MAPS}/applied", shows="{.status}{.details.kind}"),
         Asked("POST", f"{CORE}/secrets", named("s", stringData={"a": "b"}), shows="{.data}{.type}{.stringData}"),
         Asked("POST", f"{CORE}/services", named("s", spec={"selector": {"a": "b"}}), shows=CAUSES),
@@ -304,6 +306,7 @@ REQUESTS: dict[str, tuple[Asked, ...]] = {
     ),
 }
 DIFFERENT = {
+    str(REQUESTS["others"][4]): "the real server takes options that it can't read for its own error (500)",
     str(REQUESTS["others"][-2]): "only the lab's own scheduler binds pods; its error says that it lacks this",
     str(REQUESTS["others"][-1]): "ReplicaSets follow from Deployments and can't be written; its error says so",
 }
