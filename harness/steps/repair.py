@@ -12,8 +12,18 @@ from contextlib import suppress
 from dataclasses import dataclass
 from typing import ClassVar
 
-from harness.cluster import DATABASES, ClusterView, Database, Fact, MemberStatus, NodeFiles, ServerEntry, health
-from harness.cluster.addresses import host_of
+from harness.cluster import (
+    CENTRAL,
+    DATABASES,
+    ClusterView,
+    Database,
+    Fact,
+    MemberStatus,
+    NodeFiles,
+    ServerEntry,
+    health,
+)
+from harness.cluster.addresses import host_of, split_list
 from harness.cluster.database_copy import kept_back
 from harness.cluster.forecast import Forecast, Impact
 from harness.cluster.quorum import majority
@@ -22,7 +32,7 @@ from harness.executor import Executor, Reply, WaitTimeout
 from harness.steps import lines
 from harness.steps.base import Phase, Problem, Step, later
 from harness.steps.by_hand import await_gone
-from harness.steps.leadership import hand_over, needed
+from harness.steps.leadership import hand_over, leader_hosts, needed
 from harness.util.shell import word
 
 COMES_BACK = 60.0
@@ -53,6 +63,15 @@ def stale_entries(view: ClusterView, database: Database, host: str) -> tuple[Ser
     pair, well = view.leader(database), runs_well(view, database, host)
     entries = pair[1].entry_at(host) if pair is not None else ()
     return tuple(entry for entry in entries if well is None or entry.sid4 != well.server_id[:4])
+
+
+def would_found(view: ClusterView, host: str) -> bool:
+    """Whether the start script at ``host`` would found a cluster in place of a missing file. It does so on the first
+    node of NODE_IPS, unless another server of that list leads nb; in the middle of a change the list lacks a member."""
+    pods = (pod for pod in view.pods_of(CENTRAL) if pod.address == host and pod.active)
+    lists = [view.node_ips, *(split_list(pod.env.get("NODE_IPS", "")) for pod in pods)]
+    leader = leader_hosts(view).get(Database.NB)
+    return any(hosts[:1] == (host,) and leader not in hosts[1:] for hosts in lists)
 
 
 def others_in_order(view: ClusterView, database: Database, host: str, anew: tuple[str, ...] = ()) -> Problem | None:
@@ -255,6 +274,15 @@ class SetAside(Step):
     def act(self, executor: Executor, view: ClusterView) -> Reply | None:
         if not self.given_up:
             refuse_last_copy(executor, view, self.node, (self.database,))
+        if would_found(view, self.address):
+            pair = view.leader(Database.NB)
+            hand_over(executor, pair[0] if pair is not None else None)
+            if would_found(executor.view(), self.address):
+                raise StepFailed(
+                    f"{self.node} is the first of its NODE_IPS, and no other server of that list leads nb",
+                    why="without its file it would found a second cluster, and clients would write there",
+                    todo="run the same command again: it asks nb's leader to hand over once more",
+                )
         return self.accepted(executor.set_aside(self.node, self.names), self.commands(view)[0])
 
 

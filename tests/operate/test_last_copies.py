@@ -165,3 +165,29 @@ def test_a_copy_that_nobody_has_read_is_not_deleted_by_typed_commands():
         typed = [line for step in plan.steps for line in step.commands(view) if view.directory in line]
         assert typed
         assert all("$f.aside-" in line and "rm " not in line for line in typed)
+
+
+def test_the_first_node_founds_no_cluster_again_while_a_removal_is_half_way():
+    """The old node leads nb and is not in the first node's NODE_IPS any more, so its start script does not ask it."""
+    with closing(executors.create("sim", ClusterSpec(members=3), tape=Tape())) as lab:
+
+        def cut(_progress):
+            pod = lab.view().central_pod(A)
+            if pod is not None and pod.ready and "172.18.0.5" not in pod.env["NODE_IPS"]:
+                raise InterruptedError
+
+        with suppress(InterruptedError):
+            run(lab, make(Wanted("guarded", "remove", C), lab.view(), lab.files), watch=cut)
+        lab.sleep(30)
+        for _ in range(20):  # chance decides each election
+            if (leader := lab.view().leader(NB)[0]) != C:
+                hurt(lab, 20, (FaultKind.PAUSE, leader))
+                hurt(lab, 20, (FaultKind.RESUME, leader))
+        assert lab.view().leader(NB)[0] == C
+        cluster = lab.view().cluster_id(NB)
+        lab.client().start()
+        hurt(lab, 300, (FaultKind.WIPE, A), (FaultKind.CRASH, A))
+        assert dict(lab.view().statuses(NB))[A].cluster_id != cluster
+        run(lab, make(Wanted("guarded", "recover", C), lab.view(), lab.files))
+        assert {status.cluster_id for _, status in lab.view().statuses(NB)} == {cluster}
+        assert health.live_hosts(lab.view(), NB) == {"172.18.0.3", "172.18.0.4", "172.18.0.5"}
