@@ -138,12 +138,12 @@ class Changer:
         while self._patch(f"{kind.lower()} {name}", deadline, kind, namespace, name, patch) is None:
             continue
 
-    def delete(self, kind: str, name: str) -> None:
+    def delete(self, kind: str, name: str, *, missing_ok: bool = False) -> None:
         """Delete the pod or node with this UID, never a later one of the same name."""
         deadline = self._deadline()
         namespace = self._namespace if kind == "Pod" else ""
         item = self._door.objects.find(kind, namespace, name)
-        if item is None:
+        if item is None and not missing_ok:
             raise StepFailed(f'{kind.lower()}s "{name}" not found')
         while item is not None and item["metadata"].get("deletionTimestamp") is None:
             uid = item["metadata"]["uid"]
@@ -415,7 +415,7 @@ class ClusterExecutor(Door, ABC):
         found = self.objects.list("Pod", self.installation.namespace, f"app={app}")
         names = tuple(item["metadata"]["name"] for item in found)
         for name in names:
-            self._changes.delete("Pod", name)
+            self._changes.delete("Pod", name, missing_ok=True)  # a rollout may have replaced it since the list
         return names
 
 

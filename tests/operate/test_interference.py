@@ -252,3 +252,13 @@ def test_a_replacement_with_election_timers_of_a_minute(tmp_path: Path, monkeypa
 
         run(real, planned(real, "replace", NODES[2], NODES[3]), watch=kill)
         assert not health.all_problems(lab.view())
+
+
+def test_a_listed_pod_that_is_gone_before_its_turn_stops_no_restart_of_all(
+    lab: SimulatedExecutor, real: KubernetesExecutor, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    listed = real.objects.list
+    gone = {"metadata": {"name": "ovs-ovn-gone"}}
+    monkeypatch.setattr(real.objects, "list", lambda *words: [gone, *listed(*words)])
+    assert len(real.delete_pods("ovs")) == 1 + len(NODES)
+    assert not [pod for pod in lab.view().pods_of("ovs") if pod.active and pod.ready]
