@@ -81,7 +81,7 @@ def test_a_rehearsal_and_its_workers_use_it_unasked_and_say_the_same() -> None:
         done = subprocess.run(
             [sys.executable, "-m", "harness", *words], env=env, capture_output=True, text=True, check=True
         )
-        loaded = done.stderr.count(f"extension module 'fake_raft.server' loaded from '{COMPILED}")
+        loaded = done.stderr.count("__mypyc' executed from")
         return loaded, {**json.loads(done.stdout), "seconds": 0}
 
     (processes, quick), (none, plain) = rehearsed(), rehearsed(OVNSWAP_COMPILED="0")
