@@ -57,7 +57,8 @@ def changes(view: ClusterView) -> Iterator[tuple[Step, frozenset[str]]]:
     # A pod ends at once if its NODE_IPS lacks its own address, and no rollout replaces it while no pod is Ready.
     given_to = {pod.address: split_list(pod.env.get("NODE_IPS", "")) for pod in view.pods_of(CENTRAL) if pod.active}
     stuck = frozenset(host for host in hosts if given_to.get(host) and host not in given_to[host])
-    if stuck and all(len(health.running_hosts(view, database)) < majority(len(hosts)) for database in DATABASES):
+    few = all(len(health.running_hosts(view, database)) < majority(len(hosts)) for database in DATABASES)
+    if stuck and few and all(view.leader(database) is None for database in DATABASES):
         yield from ((StopCentral((), ()), stuck), (Scale(CENTRAL, len(hosts)), stuck))
     for client in view.workloads if view.knows(Fact.CLIENTS) else ():
         given = split_list(client.env.get("OVN_DB_IPS", ""))

@@ -143,7 +143,7 @@ def test_a_refused_plan_is_printed_and_ends_with_3(form: str, one_silent: tuple[
 def test_the_refusal_names_the_way_out(one_silent: tuple[str, ...]) -> None:
     assert "\n#  " not in ovnswap("plan", "remove", LEAVER, *one_silent).stdout, "no steps that nobody may take"
     result = ovnswap("plan", "remove", LEAVER, *one_silent, "-v")
-    assert "start kube-ovn-control-plane3 again" in " ".join(result.stdout.split())
+    assert "ovnswap plan repair kube-ovn-control-plane3 " in " ".join(result.stdout.split()), "its pod is Ready"
     lines = result.stdout.splitlines()
     verdicts = [re.match(r"check: +(REFUSED|warn|ok)", line) for line in lines if line.startswith("check:")]
     order = [found[1] for found in verdicts if found]
