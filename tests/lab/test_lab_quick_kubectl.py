@@ -60,6 +60,7 @@ ALL = {**GROUPS, "scripts": OF_SCRIPTS}
 TIMES = re.compile(
     r"\w{5}(?=\" deleted)|(?<=deleted) from \S+ namespace|\d{4}-\d\d-\d\dT[\d:.]+Z|\b(\d+[hms]){1,2}\b"
     r"|(?<=last msg )\d+|\d+ ms ago|(?<=resourceVersion\": \")\d+"
+    r"|(?<=Log: \[2, )\d+|(?<=_index=)\d+"  # the lab's client writes meanwhile
 )
 
 

@@ -151,9 +151,8 @@ def test_a_released_scenario_runs(commit: str, path: str, tmp_path: Path) -> Non
     """In a project that has copied the release's scenarios, as people do."""
     unpack(commit, tmp_path, "conftest.py", "scenarios", "ci")
     command = [sys.executable, "-W", "error::DeprecationWarning", "-m", "pytest", "-q", path, "--ovn-backend", "sim"]
-    ran = subprocess.run(
-        command, cwd=tmp_path, env={**os.environ, "PYTHONPATH": str(ROOT)}, capture_output=True, text=True, check=False
-    )
+    env = {name: value for name, value in os.environ.items() if name != "OVN_SAMPLE"} | {"PYTHONPATH": str(ROOT)}
+    ran = subprocess.run(command, cwd=tmp_path, env=env, capture_output=True, text=True, check=False)
     assert ran.returncode == 0, ran.stdout[-5000:]
 
 
