@@ -74,12 +74,13 @@ def is_held(view: ClusterView) -> bool:
 
 def typed(view: ClusterView, about: Iterable[str], *, begun: bool = False) -> tuple[str, ...]:
     """The commands that set all lists right, if one of them is wrong for one of the hosts ``about``; or at all, if that
-    names none. ``begun``: a run that is not over has set them, so only a listed member's pod is brought back."""
+    names none. ``begun``: a run that is not over has set them, so a listed member only gets its pod or label back."""
     found = list(changes(view))
     if begun and not any(isinstance(step, StopCentral) for step, _ in found):
         podless = {host for host in view.node_ips if view.central_pod(view.name_at(host)) is None}
         podless &= health.all_member_hosts(view) or podless
-        found = [(step, hosts) for step, hosts in found if isinstance(step, Label | Scale) and hosts & podless]
+        staying = podless | (health.all_member_hosts(view) & {*view.node_ips} if begun else set())
+        found = [(step, hosts) for step, hosts in found if isinstance(step, Label | Scale) and hosts & staying]
     led = (health.member_hosts(view, database) for database in DATABASES if view.leader(database) is not None)
     if any(len(hosts) > len({*hosts}) <= majority(len(hosts)) for hosts in led):
         # Kubernetes does not know that a dead id counts for the majority, and would restart a member that is needed.

@@ -67,3 +67,8 @@ def test_a_recovery_leaves_no_copy_of_the_cluster_that_it_gives_up() -> None:
     """Its first node has been taken out of NODE_IPS meanwhile."""
     end = play(22011)
     assert (end.kind, end.harm) == ("home", []), "\n".join(end.story)
+
+
+def test_a_label_that_a_member_loses_after_a_run_was_cut_off_is_put_back_first() -> None:
+    end = play(43013)
+    assert (end.kind, end.harm) == ("home", []), "\n".join(end.story)
