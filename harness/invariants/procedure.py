@@ -418,7 +418,8 @@ class JoinedVotes(Property):
         if last is None or ending.at - last >= AFTERMATH:
             return False
         pods = [pod for pod in ending.view.pods_of(CENTRAL) if pod.address == ending.comes and pod.active]
-        return ending.view.leader(database) is None or not any(pod.ready for pod in pods)
+        pair = ending.view.leader(database)
+        return pair is None or pair[1].change_pending or not any(pod.ready for pod in pods)
 
 
 def _present(view: ClusterView, database: Database, host: str) -> bool:

@@ -249,3 +249,9 @@ def test_a_newcomer_with_the_files_of_a_kicked_server_is_refused_with_its_repair
     run = single_run.run(case)
     assert run.verdict is Verdict.REFUSED
     assert f"ovnswap plan repair {THIRD}" in run.reasons[0]
+
+
+def test_a_kick_of_somebody_else_at_the_very_end_makes_no_addition_unfinished() -> None:
+    case = Case(Wanted("guarded", "add", "kube-ovn-control-plane4"), ClusterSpec(members=3, spares=1))
+    hit = PlannedFault.parse(f"{single_faults.survey(case)[-1].step}:after:other-operator")
+    assert single_run.run(replace(case, hits=(hit,))).verdict is Verdict.DONE
