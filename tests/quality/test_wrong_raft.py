@@ -47,7 +47,7 @@ class Planted:
 
 PLANTED = (
     Planted(wrong.half_elects, "S5"),
-    Planted(wrong.votes_twice, "S2"),
+    Planted(wrong.votes_twice, "S2", faults=2),
     Planted(wrong.votes_for_any_log, "S8"),
     Planted(wrong.new_leader_tidies_up, "S4", faults=0),
     Planted(wrong.half_commits, "S7"),

@@ -216,7 +216,7 @@ def test_a_refusal_changes_nothing(prepared, closed: list[object]) -> None:
     assert complaint(result).startswith(
         "ovnswap: refused, nothing was changed: Q-STRICT: nb: after removing 172.18.0.4"
     )
-    assert result.stdout == f"refused: remove {LEAVER}, guarded procedure; nothing was changed\n"
+    assert result.stdout.startswith(f"refused: remove {LEAVER}, guarded procedure; nothing was changed\nlab: ")
     assert "check:   REFUSED Q-STRICT" in result.stderr
     assert closed == labs
 

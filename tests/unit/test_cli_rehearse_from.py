@@ -147,7 +147,8 @@ def test_a_receipt_of_another_plan_is_refused(plan: str, tmp_path: Path) -> None
 def test_a_page_is_rehearsed_as_it_is(tmp_path: Path) -> None:
     page = tmp_path / "page.sh"
     page.write_text("kubectl ko nb kick 172.18.0.5\nkubectl ko sb kick 172.18.0.5\n")
-    result = ovnswap("rehearse", str(page), "--node", "kube-ovn-control-plane3", "--runs", "2", "--jobs", "1", "-v")
+    few = ("--faults", "pause", "--runs", "2", "--jobs", "1")
+    result = ovnswap("rehearse", str(page), "--node", "kube-ovn-control-plane3", *few, "-v")
     assert result.exit_code == ExitCode.FAILED, result.stderr
     assert "rehearsed: remove kube-ovn-control-plane3, runbook procedure" in result.stdout
     # The second kick is typed before anybody has seen the first one committed: no fault is needed for it.
