@@ -34,7 +34,7 @@ def test_an_image_that_somebody_sets_meanwhile_is_not_rolled_out(
     namespace, changed = anew.installation.namespace, False
     run = operator.begin("apply", "remove", anew.view().labelled()[-1].name)
     for event in run.events():
-        if event["event"] == "step" and " kick " in " ".join(event["commands"]) and not changed:
+        if event["event"] == "step" and run.steps[-1].title == "Remove" and not changed:
             box = {"name": CENTRAL, "image": "ovnswap.local/ovn-central:somebody-elses"}
             patch = {"spec": {"template": {"spec": {"containers": [box]}}}}
             anew.api.request("apps", "patch_namespaced_deployment", CENTRAL, namespace, patch)
