@@ -41,7 +41,7 @@ def test_a_sample_is_tried_on_real_servers() -> None:
 
 
 def test_the_line_of_a_runbooks_story_runs_it_on_real_servers(tmp_path: Path) -> None:
-    """They have other addresses than those that the page names, and no time for all faults."""
+    """Real servers have no time for all faults."""
     page = tmp_path / "page.md"
     written = ovnswap("plan", "remove", LEAVER, "--procedure", "documented", "--backend", "sim", "-f", str(page))
     assert written.returncode == 0, written.stderr
@@ -49,11 +49,11 @@ def test_the_line_of_a_runbooks_story_runs_it_on_real_servers(tmp_path: Path) ->
     page.write_text("\n## ".join([head, *others]), encoding="utf-8")  # no plan of ours any more: typed as it is
     assert "list the pods" in first
     told = ovnswap(
-        "rehearse", str(page), "--node", LEAVER, "--pace", "15", "--runs", "1", "--faults", "operator-pauses"
+        "rehearse", str(page), "--node", LEAVER, "--pace", "15", "--runs", "1", "--faults", "operator-pauses", "-v"
     )
     line = next(line for line in told.stdout.splitlines() if "  ovsdb:  " in line)
     real = ovnswap(*shlex.split(line.partition("ovsdb:  ovnswap ")[2]))
     assert real.returncode == 1, real.stderr
-    assert "kick 10." in real.stdout
+    assert "step 2: kick " in real.stdout
     assert "the run ended: done" in real.stdout
-    assert "kick 10." in real.stderr, "said when it happens, too: the run takes minutes"
+    assert "step 2: kick " in real.stderr, "said when it happens, too: the run takes minutes"

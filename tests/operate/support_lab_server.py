@@ -25,6 +25,7 @@ from fake_kube.answers import Refusal
 from harness.cluster import DATABASES, Database
 from harness.errors import Inconclusive
 from harness.executor import Reply
+from harness.executors.kube.node_directory import SET_ASIDE
 
 KINDS = {"nodes": "Node", "pods": "Pod", "deployments": "Deployment", "daemonsets": "DaemonSet"}
 PLACE = re.compile(
@@ -118,11 +119,11 @@ class LabServer(ApiServer):
             return Reply(0, f"ovsdb-server (Open vSwitch) {self.lab.view().versions.ovs}.0\n")
         if "ls -1A" in script:
             return Reply(0, "\n".join(self.lab.files(node).names or ()))
-        if "-mindepth 1" in script:
+        if SET_ASIDE in command:
             self._act(f"clear {node}")
-            had = self.lab.files(node).names
-            self.lab.remove_directory(node)
-            return Reply(0, f"{command[-1]}\n" if had else "")
+            had = [name for name in self.lab.files(node).names or () if name in command]
+            self.lab.set_aside(node, tuple(had))
+            return Reply(0, "".join(f"{name}.aside-0\n" for name in had))
         if "db-cid" in script:  # what is in the files of a node: nobody tells here
             return Reply(0, "")
         assert database is not None, command
