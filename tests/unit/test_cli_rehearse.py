@@ -143,14 +143,13 @@ def test_what_a_time_budget_ends_before_anything_is_tried_is_inconclusive() -> N
 
 
 def test_ctrl_c_keeps_what_was_tried_and_says_so(tmp_path: Path) -> None:
+    """With all faults, so that the first round is not over by then: after it the answer would stay."""
     command = [
         *HEEDS_SIGNALS,
         sys.executable,
         "-m",
         "harness.cli",
         *REMOVE,
-        "--faults",
-        "crash",
         "--jobs",
         "2",
         "--report",
