@@ -1,6 +1,6 @@
 """``make judge-page``: documented and guarded procedures with every single fault.
 
-Keeps the figures and every way to fail in scenarios/judged.json, and writes the table of docs/design.md.
+Keeps the figures and every way to fail in scenarios/judged.json, and writes the table of scenarios/README.md.
 
 Arguments: RUNS, at most so many faults for each procedure (0: all), JOBS (0: one for each processor), and sizes
 (3, 5; all if none). Without arguments the page is only written anew from what was kept.
@@ -37,13 +37,13 @@ from harness.search.rehearse import Words  # noqa: E402
 from harness.util.shell import clean  # noqa: E402
 
 KEPT = ROOT / "scenarios" / "judged.json"
-VERIFIED = ROOT / "docs" / "design.md"
+VERIFIED = ROOT / "scenarios" / "README.md"
 PACE = 15.0
 SIZES = 3, 5
 NAME = "kube-ovn-control-plane"
 STORIES, SHRINK_RUNS = 6, 12
 
-README_HEAD = "| procedure | nodes | stall of writes, undisturbed | without quorum | laid to the fault |"
+README_HEAD = "| procedure | nodes | write pause without a fault, s |"
 
 
 def asked() -> list[Case]:
@@ -193,7 +193,7 @@ def _laid(laid: Failing) -> dict[str, Any]:
 
 
 def in_readme(text: str, data: Mapping[str, Any]) -> str:
-    """``text`` of docs/design.md with its table of these figures for three nodes. Raises ValueError without one."""
+    """``text`` of scenarios/README.md with its table for three nodes. Raises ValueError without one."""
     lines = text.splitlines(keepends=True)
     head = next((number for number, line in enumerate(lines) if line.startswith(README_HEAD)), None)
     if head is None:
@@ -204,7 +204,7 @@ def in_readme(text: str, data: Mapping[str, Any]) -> str:
 
 
 def short_row(one: Mapping[str, Any]) -> str:
-    """A procedure in the table of docs/design.md."""
+    """A procedure in the table of scenarios/README.md."""
     calm = one["undisturbed"]
     stall = f"{calm['stall']:g}" + ("" if calm["end"] == "done" else f" ({calm['end']})")
     survived = f"{one['survived']} of {one['counted']}" + (f" ({one['partial']})" if one["partial"] else "")

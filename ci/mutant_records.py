@@ -135,7 +135,7 @@ def _data(known: Known) -> dict[str, Any]:
     return {known.how: known.by, "runs": known.runs, **run}
 
 
-# -- what docs/design.md says ---------------------------------------------------------------------------------------
+# -- what scenarios/README.md says ----------------------------------------------------------------------------------
 
 GUARDED = ("guarded:remove", "guarded:add", "guarded:replace")
 DOCUMENTED = ("documented:remove", "documented:add", "documented:replace")

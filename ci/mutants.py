@@ -38,7 +38,7 @@ def main(names: list[str]) -> int:
         print(f"{subject.label}: {percent(one):.1f} %, live: {', '.join(one.living) or 'none'}", flush=True)
         path.write_text(mutant_records.written(records), encoding="utf-8")
         weak += [subject.label] if percent(one) < scoring.ENOUGH and subject.procedure == "guarded" else []
-    print(f"docs/design.md says: {words(records)}")
+    print(f"scenarios/README.md says: {words(records)}")
     return 1 if weak else 0
 
 

@@ -1,4 +1,4 @@
-"""ovnswap as a library: what ``from harness import ...`` offers is its documented surface (``docs/reference.md``).
+"""ovnswap as a library: what ``from harness import ...`` offers is its documented surface (``README.md``).
 
 Each name is imported when it is first used (PEP 562), so that ``import harness`` costs nothing.
 """

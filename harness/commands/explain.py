@@ -48,17 +48,22 @@ def further() -> list[Explanation]:
 @click.argument("name", metavar="[ID]", required=False)
 @output_options("text", "json")
 def explain(name: str | None, form: str | None, path: Path | None) -> None:
-    """Say what a finding means: how it comes, how to look, how to mend it, where to read more.
+    """Say what a finding means: its cause, how to check and repair it, where to read more.
 
     ID is what stands before a finding of `ovnswap status` or a check of `ovnswap plan`; rules of lint, faults, and
-    whatever else reports print, too. Without it: all findings, each in a line.
+    whatever else reports print, too. Without it: all findings, each in a line; `faults`: all faults of a rehearsal.
     """
     check_writable(path)
-    found = explanations() if name is None else (entry_of(name),)
+    if name == "faults":
+        from harness.rehearsal.fault_catalogue import FAULTS
+
+        found = [_short(one.name, one.words) for one in FAULTS.values()]
+    else:
+        found = list(explanations()) if name is None else [entry_of(name)]
     if form == "json":
         write(data.dump(data.explanations(found)), path)
     else:
-        write("\n".join(contents(found) if name is None else explanation(found[0])), path)
+        write("\n".join(contents(found) if len(found) > 1 else explanation(found[0])), path)
 
 
 def entry_of(name: str) -> Explanation:

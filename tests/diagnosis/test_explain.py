@@ -12,6 +12,7 @@ from harness.commands.explain import entry_of, explanation
 from harness.diagnosis import CATALOGUE
 from harness.diagnosis.explanations import explanations
 from harness.errors import BadInput
+from harness.rehearsal.fault_catalogue import FAULTS
 
 ENTRIES = explanations()
 
@@ -25,6 +26,12 @@ def test_the_list_and_one_entry() -> None:
     assert "how to mend" in one.stdout
     found = json.loads(ovnswap("explain", "GHOST", "-o", "json").stdout)
     assert [item["id"] for item in found["items"]] == ["GHOST"]
+
+
+def test_the_faults_are_listed() -> None:
+    lines = ovnswap("explain", "faults").stdout.splitlines()
+    assert [line.split()[0] for line in lines] == list(FAULTS)
+    assert "the power goes for good" in lines[list(FAULTS).index("node-loss")]
 
 
 def test_a_misspelt_id_is_answered_with_the_nearest() -> None:

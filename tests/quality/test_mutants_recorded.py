@@ -126,7 +126,7 @@ def test_the_guarded_procedures_reach_what_is_asked_for() -> None:
 
 
 def test_the_documentation_says_what_the_record_says() -> None:
-    verified = (ROOT / "docs" / "design.md").read_text(encoding="utf-8")
+    verified = (ROOT / "scenarios" / "README.md").read_text(encoding="utf-8")
     assert words(RECORDS) in verified
     assert page_words(RECORDS) in verified
 

@@ -14,7 +14,6 @@ from support_golden import REWRITE
 
 from harness.invariants import CATALOGUE, Grade
 from harness.procedures.orders import Change, State, best
-from harness.rehearsal.fault_catalogue import FAULTS
 from harness.runbook.commands import FORMS
 
 SLOW = "judged recoveries"
@@ -57,9 +56,6 @@ def orders() -> str:
 
 
 TABLES: dict[tuple[str, str], Callable[[], str]] = {
-    ("docs/rehearse.md", "faults"): lambda: table(
-        ("fault", "what happens"), ((f"`{one.name}`", one.words) for one in FAULTS.values())
-    ),
     ("harness/runbook/README.md", "commands"): lambda: "\n".join(["```", *(f.example for f in FORMS), "```", ""]),
     ("harness/invariants/README.md", "table"): properties,
     ("harness/procedures/README.md", "orders"): orders,

@@ -1,4 +1,4 @@
-"""The figures of `make judge-page`: docs/design.md has those that were kept."""
+"""The figures of `make judge-page`: scenarios/README.md has those that were kept."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ LEAVER = "kube-ovn-control-plane3"
 
 
 def test_the_documentation_has_the_figures_that_were_kept() -> None:
-    verified = (ROOT / "docs" / "design.md").read_text(encoding="utf-8")
+    verified = (ROOT / "scenarios" / "README.md").read_text(encoding="utf-8")
     assert verified == in_readme(verified, DATA), "make judge-page writes its table anew"
     with pytest.raises(ValueError, match="no line begins"):
         in_readme("# Another page\n", DATA)

@@ -12,9 +12,10 @@ import pytest
 import harness
 
 ROOT = Path(__file__).parents[2]
-DOCS = [ROOT / "README.md", *sorted((ROOT / "docs").glob("*.md"))]
+DOCS = [ROOT / "README.md", *sorted(ROOT.glob("[a-z]*/README.md")), *sorted((ROOT / "docs").glob("*.md"))]
 PYTHON = re.compile(r"^```python\n(.*?)^```", re.MULTILINE | re.DOTALL)
-EXAMPLES = PYTHON.findall((ROOT / "docs" / "reference.md").read_text(encoding="utf-8"))
+NAMES = (ROOT / "harness" / "README.md").read_text(encoding="utf-8")
+EXAMPLES = PYTHON.findall((ROOT / "docs" / "reference.md").read_text(encoding="utf-8") + NAMES)
 
 
 def imported(source: str) -> set[tuple[str, str]]:
@@ -28,10 +29,9 @@ def _is_ours(module: str) -> bool:
 
 
 def test_every_public_name_is_there_and_documented() -> None:
-    page = (ROOT / "docs" / "reference.md").read_text(encoding="utf-8")
     for name in harness.__all__:
         assert getattr(harness, name) is not None
-        assert f"`{name}`" in page
+        assert f"`{name}`" in NAMES
     assert set(harness.__all__) <= set(dir(harness))
     with pytest.raises(AttributeError, match="no attribute 'nothing'"):
         harness.nothing  # type: ignore[attr-defined]  # noqa: B018

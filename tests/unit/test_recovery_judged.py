@@ -1,4 +1,4 @@
-"""Kube-OVN's page for a total failure beside our recovery, in the same rehearsals: the table of docs/repair.md.
+"""Kube-OVN's page for a total failure beside our recovery, in the same rehearsals: the table of scenarios/README.md.
 
 ``OVN_REWRITE=1 pytest tests/unit/test_recovery_judged.py`` writes it anew.
 """
@@ -16,7 +16,7 @@ from harness.procedures.wanted import Wanted
 from harness.rehearsal import single_run
 from harness.rehearsal.case import Case
 
-PAGE = ROOT / "docs" / "repair.md"
+PAGE = ROOT / "scenarios" / "README.md"
 TYPED_EVERY = 15.0
 """Cluster seconds from one step to the next: the page waits for nothing itself."""
 

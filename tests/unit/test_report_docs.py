@@ -19,7 +19,7 @@ README = Path(__file__).parents[2] / "README.md"
 REFERENCE = Path(__file__).parents[2] / "docs" / "reference.md"
 LINKS = re.compile(r"\]\((?!http)([^)#]+)")
 DOCS = Path(__file__).parents[2] / "docs"
-ROOMS = ("harness/*/README.md", "scenarios/corpus/README.md", "bench/README.md", "tests/*/README.md")
+ROOMS = ("[a-z]*/README.md", "harness/*/README.md", "scenarios/corpus/README.md", "tests/*/README.md")
 PAGES = [README, *DOCS.rglob("*.md"), *(page for room in ROOMS for page in ROOT.glob(room))]
 
 
