@@ -37,6 +37,10 @@ _HAS_COMMANDS = re.compile(r"^ *(?:- )?(?:[Cc]ommand|Args|args):$|\"command\":",
 """What tells of a pod's containers, whose commands nobody has typed."""
 _OTHER_POD = re.compile(r"(?!.*\bovn-central-)\s*(?:\S+\s+){1,2}\d+/\d+\s+[A-Za-z]\S*\s+\d+\b.*")
 """The row of a pod that has no database."""
+_CRASHES = re.compile(r"\s*(?:\S+\s+)?(?:pod/)?kube-ovn-controller-\S+\s+\d+/\d+\s+\S*BackOff\b")
+"""The row of a client that does not start: it may know of a fault that no server tells, and a plan waits for it."""
+_COUNTED = re.compile(r"^\S+Z\|\d+\||\d\d:\d\d:\d\d|(?<![\w-])\d{4,}")
+"""What differs between lines of a log that say the same: times, counters and ports."""
 _LOGGED = re.compile(r"^\S+Z\|\d+\|")
 """The time and number of a line in a log of OVS."""
 LONGEST = 1000
@@ -96,9 +100,11 @@ def troubles(section: Section, pod: str, understood: Collection[int]) -> Iterato
     if is_remark(remark) and not is_changed and not begins(remark):
         yield from _trouble(section.source(section.line - 1), remark, "", "")
     context = "" if understood or re.fullmatch(r"ssh \S+", section.command) else section.command
-    last = {_LOGGED.sub("", line): (number, line[:LONGEST]) for number, line in section.lines()}
+    last = {_COUNTED.sub("", line): (number, line[:LONGEST]) for number, line in section.lines()}
     for number, line in sorted(last.values()):  # logs say the same thousands of times
-        if number not in understood and _OTHER_POD.match(line) is None and not is_told(line) and HINT.search(line):
+        if _CRASHES.match(line):
+            yield Between(section.source(number), " ".join(line.split()), BOTH, lasts=True)
+        elif number not in understood and _OTHER_POD.match(line) is None and not is_told(line) and HINT.search(line):
             for one in _trouble(section.source(number), line.strip(), context, pod):
                 yield one._replace(lasts=False) if is_changed else one  # a look tells what came of the change
 

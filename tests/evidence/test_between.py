@@ -119,6 +119,21 @@ def test_no_later_look_explains_a_sentence_about_the_databases(line: str) -> Non
     assert line.removeprefix("# ") in said.split("\n")[1]
 
 
+def test_a_controller_that_crashes_is_named() -> None:
+    row = "kube-ovn-controller-5d4c-abcde   0/1   CrashLoopBackOff   9   1h   10.0.0.9   ctl-a   <none>   <none>\n"
+    head, rest = LOOKS[1].split("GATES\n")
+    rank, said = answer("".join([LOOKS[0], f"{head}GATES\n{row}{rest}", *LOOKS[2:]]))
+    assert rank == 2
+    assert "kube-ovn-controller-5d4c-abcde 0/1 CrashLoopBackOff" in said.split("\n")[1]
+    running = row.replace("0/1   CrashLoopBackOff", "1/1   Running")
+    assert answer("".join([LOOKS[0], f"{head}GATES\n{running}{rest}", *LOOKS[2:]]))[0] == 3
+
+
+def test_a_log_that_repeats_itself_is_named_once() -> None:
+    line = "E1220 10:00:{:02}.{:06} 1 ovn.go:12] ovn-nb db is inconsistent, port {}\n"
+    assert len(remarks("".join(line.format(at % 60, at, 30000 + at) for at in range(2000)))) == 1
+
+
 ASKED = "cluster/status OVN_Northbound"
 BAD = "status: ovsdb error: inconsistent data\n"
 OTHER_FORMS = {
