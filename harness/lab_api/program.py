@@ -16,6 +16,7 @@ from harness.cluster.spec import ClusterSpec
 from harness.console.requests import Asked
 from harness.errors import BadInput
 from harness.lab_api.folders import own
+from harness.lab_api.sandbox import OUTSIDE
 from harness.runbook import clusters, markdown_page
 from harness.runbook.places import EVERY, OWN
 from harness.runbook.source_file import Typed, command_of
@@ -27,6 +28,10 @@ LARGEST, MOST = 200_000, 200
 """Bytes of a called file that is read, and how many are."""
 _HERE = re.compile(r"\b(kubectl|ssh|helm)\b")
 """Programs that the lab's nodes do not have: what is typed with them on a node works here, too."""
+_BY_PATH = re.compile(
+    rf"(?<![\w./}}!-])(?:/usr(?:/local)?|/snap)?/s?bin/(kubectl|helm|ssh|{'|'.join(OUTSIDE)})(?![\w.-])"
+)
+"""The path of a program that the lab has its own of."""
 _INVENTORY = re.compile(r"(?:inventory|hosts)(?:\.\w+)?")
 _NODE = re.compile(
     r"(?:^ssh (?:\S+@)?|\b(?:label|get|delete|annotate|taint|describe|patch) (?:nodes?|no)[ /]|nodeName=|/nodes/"
@@ -64,7 +69,7 @@ class Program:
             here = next((one.node for one in homes if one.node in spec.node_names()), members[0 if anew else -1])
             content, numbers = script_of_page(content.replace("\r\n", "\n"), path.name, here, members)
             command = ["bash", "/script/page.sh"]
-        command[0] = "bash" if command[0] == "sh" else command[0]  # only bash tells its lines
+        command[0] = "bash" if command[0] == "sh" else command[0]
         shown, texts = called(path, content)
         if command[0] == "ansible-playbook" and (inventory := next(filter(_INVENTORY.fullmatch, shown), None)):
             command += ["-i", inventory, "-e", "ansible_python_interpreter={{ansible_playbook_python}}"]
@@ -77,9 +82,7 @@ class Program:
         found = [word for name, one in self.shown.items() for word in ("--ro-bind", str(one), f"/script/{name}")]
         names = "|".join(map(re.escape, self.shown)) or r"\0"
         for number, (name, text) in enumerate(self.texts.items()):
-            moved = re.sub(
-                r"(?<![\w./}!-])(?:/usr(?:/local)?|/snap)?/bin/(kubectl|helm|ssh)\b", r"/lab/programs/\1", text
-            )
+            moved = _BY_PATH.sub(r"/lab/programs/\1", text)
             moved = re.sub(
                 rf"(?<![\w./}})\"-])/(?:opt|srv|root|home|usr/local|etc)(?:/[\w.-]+)*?/({names})(?![\w.-])",
                 r"/script/\1",

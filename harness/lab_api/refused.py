@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING
 from fake_kube.resources import Resource
 from harness.console.requests import Asked
 from harness.gate.verdict import Refused
+from harness.lab_api.sandbox import RUN_ANOTHER
 from harness.shell import grammar, kubectl
 
 if TYPE_CHECKING:
@@ -17,7 +18,7 @@ if TYPE_CHECKING:
 
 _OPTIONS = r"((-[^\s=]+=\S*|-[^\s=]+ \S+|-A) )*"
 _LOOKS = re.compile(
-    rf"GET |kubectl {_OPTIONS}"
+    rf"(?:(?:{'|'.join(RUN_ANOTHER)})(?: -\S+| \d\S*| \w+=\S*)* )*(?:GET |kubectl {_OPTIONS}"
     r"(get|describe|logs|events?|top|explain|version|auth|diff|cluster-info|api-\S+|rollout (status|history)|wait"
     r"|ko (diagnose|trace|tcpdump|log|env-check))(?![\w-])"
     r"|(systemctl|service) (status|is-\S+|show|cat|list-\S+)(?![\w-])"
@@ -27,7 +28,7 @@ _LOOKS = re.compile(
     r"|(ls|cat|df|du|ps|free|uname|hostname|head|tail|wc|stat|id|uptime|dmesg|ss|netstat|ping|dig|nslookup"
     r"|journalctl|pgrep|pidof)[ :]"
     r"|helm (list|ls|status|get|history|search|show|template|diff)\b"
-    r"|curl (?!(?i:.*(reset|reboot|restart|power|shutdown|stop|terminate|delete|patch|put\b)))"
+    r"|curl (?!(?i:.*(reset|reboot|restart|power|shutdown|stop|terminate|delete|patch|put\b))))"
 )
 """Commands that change nothing, whatever their answer. A message that curl sends to a chat is one of them."""
 _WITH_KIND = ("annotate", "delete", "describe", "edit", "get", "label", "patch", "scale", "wait")

@@ -45,6 +45,9 @@ OUTSIDE = (
 )
 """Programs that act on machines which a lab does not have. Whether they are installed or not, the lab refuses them."""
 
+RUN_ANOTHER = ("env", "flock", "nice", "nohup", "setsid", "stdbuf", "timeout", "xargs")
+"""Programs that start the program which their arguments name."""
+
 INSTALL = "apt-get install bubblewrap"
 ANSIBLE = {
     "ANSIBLE_CALLBACK_PLUGINS": "/lab/inside/ansible",
@@ -156,6 +159,7 @@ def _prepared(folder: Path) -> list[str]:
         path.mkdir(exist_ok=True)
     for name in ("enter.py", MODULE, "sitecustomize.py", "lines.sh"):
         (place / name).write_text(own(name), encoding="utf-8")
+    (place / "shell.mk").write_text("SHELL = /bin/bash\n", encoding="utf-8")  # make then starts no program by itself
     (place / "ansible" / "ansible_lines.py").write_text(own("ansible_lines.py"), encoding="utf-8")
     texts = {f"long_{name}": launcher(name, "/lab/inside") for name in ("sleep", "ssh")}
     texts["limited_kubectl"] = launcher("limited_kubectl", "/lab/inside")
@@ -171,6 +175,8 @@ def _prepared(folder: Path) -> list[str]:
     }
     texts |= dict.fromkeys(("cp", "ls", "mv", "ovsdb-tool", "rm"), own("typed_here"))
     texts |= dict.fromkeys(("lacking", *OUTSIDE), own("lacking"))
+    texts |= dict.fromkeys(filter(shutil.which, RUN_ANOTHER), own("runs_another"))
+    texts["sh"] = '#!/bin/bash\nexec /bin/bash "$@"\n'  # only bash tells its lines, and what it does not find
     install(texts, programs)
     kubectl = os.path.realpath(shutil.which("kubectl") or "/usr/bin/kubectl")
     paths = (
@@ -182,6 +188,7 @@ def _prepared(folder: Path) -> list[str]:
         "KUBECONFIG": "/lab/kubeconfig",
         "KUBECTL_REMOTE_COMMAND_WEBSOCKETS": "true",
         "LANG": "C.UTF-8",
+        "MAKEFILES": "/lab/inside/shell.mk",
         "OVNSWAP_LAB_CLOCK": str(CLOCK),
         "OVNSWAP_LAB_KUBECTL": kubectl,
         "PATH": paths,
@@ -195,6 +202,8 @@ def _prepared(folder: Path) -> list[str]:
     for needed in dict.fromkeys((sys.base_prefix, kubectl, *shown)):
         if not needed.startswith("/usr/"):
             found += ["--ro-bind", needed, needed]
+    if Path(shell := os.path.realpath("/bin/sh")).name == "dash":
+        found += ["--ro-bind", str(programs / "sh"), shell]
     if plugin:
         found += ["--ro-bind", os.path.realpath(plugin), "/lab/plugins/kubectl-ko"]
     package = importlib.util.find_spec("kubernetes")

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import random
+import shutil
 from dataclasses import replace
 from pathlib import Path
 from typing import NamedTuple
@@ -240,9 +241,12 @@ REFUSED = (
     *("kubectl delete subnet join", "kubectl patch vpc/a -p {}", "kubectl ko reload", "kubectl node-shell a -- reboot"),
     *("kubectl debug node/kube-ovn-control-plane --image=a -- chroot /host reboot", "ssh elsewhere reboot"),
     *("virsh reboot a", "sudo systemctl restart kubelet", "sudo our-own-tool", "our-own-tool --stop"),
+    *("/opt/bin/fence a", '"$HOME/bin/fence" a', "$FENCE a", "/usr/bin/systemctl stop a", "sh -c 'fence a'"),
+    *("/bin/sh -c /opt/fence", "env A=b fence", "timeout 9 fence", "echo a | xargs fence", "flock /tmp/lock fence"),
     "kubectl apply -f <(printf 'apiVersion: kubeovn.io/v1\\nkind: Subnet\\nmetadata: {name: a}')",
     "curl -X POST https://bmc.example/redfish/v1/Systems/1/Actions/ComputerSystem.Reset",
 )
+HEAD = "FENCE=/opt/fence"
 HIDDEN = ("{} &>/dev/null", "{} 2>/dev/null || true", "a=$({} 2>&1)", "if {} 2>&-; then :; fi", "({}) 2>&1 | wc -l")
 
 
@@ -254,9 +258,30 @@ def test_a_refused_change_is_noted_wherever_it_stands(tmp_path: Path, seed: int)
     """In any order, and however the script hides the error. Each one alone forbids "passed": see below."""
     typed = random.Random(seed).sample(REFUSED, len(REFUSED))
     lines = [HIDDEN[(seed + REFUSED.index(one)) % len(HIDDEN)].replace("{}", one) for one in typed]
-    ran = scripts.run(Path(write(tmp_path, "a.sh", "\n".join(["#!/bin/bash", *lines, ":"]))), ClusterSpec(members=3))
+    ran = scripts.run(Path(write(tmp_path, "a.sh", "\n".join([HEAD, *lines, ":"]))), ClusterSpec(members=3))
     noted = {one.line for one in ran.refused if one.changes}
     assert [line for number, line in enumerate(lines, 2) if number not in noted] == []
+
+
+HIDING = {
+    "a.sh": "#!/bin/sh\nfence a 2>/dev/null\ntimeout 9 curl -d begun https://chat.example; :\n",
+    "a.py": "import os, subprocess\ntry: subprocess.run(['fence', 'a'])\nexcept OSError: pass\nos.system('fence b')\n",
+    "Makefile": "swap:\n\t-fence a\n\t-/opt/fence\n\t@ls >/dev/null\n",
+}
+
+
+@in_a_sandbox
+@needs_kubectl
+@pytest.mark.parametrize(
+    ("name", "changes"),
+    [("a.sh", ["fence a"]), ("a.py", ["fence a", "fence b"]), ("Makefile", ["fence a", "/opt/fence"])],
+)
+def test_a_program_that_is_not_there_is_noted_in_any_language(tmp_path: Path, name: str, changes: list[str]) -> None:
+    if name == "Makefile" and shutil.which("make") is None:
+        pytest.skip("needs make: apt-get install make")
+    ran = scripts.run(Path(write(tmp_path, name, HIDING[name])), ClusterSpec(members=3))
+    assert ran.code == 0, ran.output
+    assert [one.what.partition(":")[0] for one in ran.refused if one.changes] == changes
 
 
 @pytest.mark.parametrize(

@@ -49,10 +49,10 @@ def note(*words: str) -> None:
             typed.write(b"".join(os.fsencode(word) + b"\0" for word in (f"{time.time():f}", str(len(words)), *words)))
 
 
-def tell(lines: Iterable[object], *words: str) -> None:
-    """Say in a sandbox what is called next, and from which lines of the script."""
+def tell(lines: Iterable[object], *words: str, how: str = "call") -> None:
+    """Say in a sandbox what is called next, or is ``lacking``, and from which lines of the script."""
     with socket.create_connection(("127.0.0.1", int(os.environ["OVNSWAP_LAB_CLOCK"]))) as lab:
-        text = f"call {len(words)} {' '.join(map(str, lines))}\n" + "".join(f"{word}\0" for word in words)
+        text = f"{how} {len(words)} {' '.join(map(str, lines))}\n" + "".join(f"{word}\0" for word in words)
         lab.sendall(text.encode())
         lab.recv(1)
 

@@ -5,14 +5,17 @@ The lab learns what is called from where."""
 import datetime
 import math
 import mmap
+import os
 import random
 import selectors
+import shutil
 import struct
 import sys
 import threading
 import time
 import traceback
 from contextlib import suppress
+from typing import Any
 
 import programs  # type: ignore[import-not-found]
 
@@ -125,11 +128,15 @@ if clock is not None:
 CALLS = ("subprocess.Popen", "os.system", "http.client.send")
 
 
-def called(event: str, _arguments: object) -> None:
+def called(event: str, arguments: tuple[Any, ...]) -> None:
     if event in CALLS:
         frames = traceback.walk_stack(None)
         if lines := [line for frame, line in frames if frame.f_code.co_filename == sys.argv[0]]:
             programs.tell(lines)
+        if event == "subprocess.Popen":
+            name, words, folder = os.fsdecode(arguments[0]), map(os.fsdecode, arguments[1]), arguments[2] or ""
+            if shutil.which(os.path.join(os.fsdecode(folder), name) if "/" in name else name) is None:
+                programs.tell(lines, *words, how="lacking")
 
 
 sys.addaudithook(called)
