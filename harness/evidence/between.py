@@ -37,8 +37,11 @@ _HAS_COMMANDS = re.compile(r"^ *(?:- )?(?:[Cc]ommand|Args|args):$|\"command\":",
 """What tells of a pod's containers, whose commands nobody has typed."""
 _OTHER_POD = re.compile(r"(?!.*\bovn-central-)\s*(?:\S+\s+){1,2}\d+/\d+\s+[A-Za-z]\S*\s+\d+\b.*")
 """The row of a pod that has no database."""
-_CRASHES = re.compile(r"\s*(?:\S+\s+)?(?:pod/)?kube-ovn-controller-\S+\s+\d+/\d+\s+\S*BackOff\b")
-"""The row of a client that does not start: it may know of a fault that no server tells, and a plan waits for it."""
+_CRASHES = re.compile(
+    r"\s*(?:\S+\s+)?(?:pod/)?(?:kube-ovn-controller|ovs-ovn|etcd|kube-(?:apiserver|scheduler|controller-manager))-\S+"
+    r"\s+\d+/\d+\s+\S*BackOff\b"
+)
+"""The row of a pod that does not start, and that plans rely on: a client, or a part of Kubernetes."""
 _COUNTED = re.compile(r"^\S+Z\|\d+\||\d\d:\d\d:\d\d|(?<![\w-])\d{4,}")
 """What differs between lines of a log that say the same: times, counters and ports."""
 _LOGGED = re.compile(r"^\S+Z\|\d+\|")

@@ -129,6 +129,10 @@ _OF_OBJECTS = (
 )
 
 
+_MACHINES = re.compile(r"(?i) (?:\w*machines?|\w*controlplanes?|kcp|baremetalhosts?|bmh|vmi?)(?:\.\S+)?[ /]")
+"""Kinds of Cluster API, Metal3 and KubeVirt, whose controllers make and end machines."""
+
+
 def _kubectl(typed: list[str]) -> Parts:
     (_, *words), namespace = with_namespace(typed)
     words = words[words[:1] == ["adm"] :]  # oc adm drain
@@ -142,6 +146,8 @@ def _kubectl(typed: list[str]) -> Parts:
         return ALL if verb in ("drain", "delete") else frozenset({NODES})
     if verb not in _OF_OBJECTS or (verb == "cp" and ":" not in words[-1]):
         return NOTHING
+    if _MACHINES.search(text):
+        return ALL
     is_here = re.search(r"kube-system|ovn|\$", namespace or "") is not None
     if (file := re.search(r" (?:-[fk] ?|--(?:filename|kustomize)[ =])(\S+)", text)) is not None:
         may_be_ours = re.search(r"^[-./]+$|\$|central|cni|backup|bak", file[1]) or verb == "replace"
@@ -217,7 +223,7 @@ _PROGRAMS: tuple[tuple[re.Pattern[str], Callable[..., Parts]], ...] = tuple(
         (r"ov[sn]-appctl", _server),
         (r"ovsdb-(?:tool|client)", _tool),
         (_FILES, _file),
-        (_NETWORK, lambda *words: BOTH if words[2:] else NOTHING),
+        (_NETWORK, lambda *words: BOTH if words[2:] or re.search(r"able$|reload$|reset$", words[-1]) else NOTHING),
         (r"systemctl|service|apt(?:-get)?", _service),
         (
             r"reboot|shutdown|poweroff|halt|ifdown|init|telinit|virsh|ipmitool|talosctl|kubeadm|rke2?|k3s",

@@ -38,6 +38,8 @@ def worth(found: Gathered, nodes: Sequence[Node], pods: Sequence[Pod], overruled
     for row in found.workloads if not silent and looks[PODS] else ():
         if row.name == CENTRAL and row.ready < row.replicas:  # though all pods that are listed are Ready
             troubles.append(Between(row.source, f"{CENTRAL} {row.ready}/{row.replicas}", frozenset({PODS})))
+        elif row.replicas and not row.ready:
+            troubles.append(Between(row.source, f"{row.name} 0/{row.replicas}", NOTHING, lasts=True))
     for answer in overruled:
         parts = frozenset({answer.database.value})
         troubles.append(Between(answer.source, answer.error, parts, lasts=has_no_cluster(answer.error)))

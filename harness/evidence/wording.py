@@ -39,7 +39,7 @@ GRAVE = re.compile(
     r"^inactive$|^/dev/(?!loop|sr)\S+ .* (?:100|9[89])% |Kubelet stopped posting|Pressure +True\b|"
     r"NodeHas(?!No)\w+Pressure|"
     r"^Taints: +node.kubernetes.io/|\(Unauthorized\)|^ovn-[ns]b +<none>|\bkube-ovn\b.* (?:pending-\w+|failed) |"
-    r"^[ns]b db status *$|closed by remote host|^kube_ovn_db_status\b.* 0$"
+    r"certificate has expired|^[ns]b db status *$|closed by remote host|^kube_ovn_db_status\b.* 0$"
 )
 """What programs print of a fault that may be one of the cluster, whatever they name."""
 PASSING = re.compile(

@@ -16,6 +16,10 @@ TYPED = (
 A, B, C = PODS.values()
 HOST = ADDRESSES["ctl-c"]
 CHANGES = f"""\
+$ ufw enable
+$ firewall-cmd --reload
+$ kubectl delete machine prod-control-plane-x7k2p
+$ kubectl scale kcp/prod --replicas=1
 $ kubectl ko nb kick c1c1
 started removal
 [root@ctl-a ~]# kubectl ko sb kick c2c2
@@ -165,6 +169,10 @@ removed '/etc/origin/ovn/ovnnb_db.db'
 Waiting for deployment "ovn-central" rollout to finish: 1 out of 3 new replicas have been updated...""".splitlines()
 FAULTS = f"""\
 ovn-appctl: /var/run/ovn/ovnsb_db.ctl: server returned an error
+x509: certificate has expired or is not yet valid
+kube-system   etcd-ctl-c   0/1   CrashLoopBackOff   9   1h   {HOST}   ctl-c   <none>   <none>
+ovs-ovn-x7k2p   0/1   Init:ImagePullBackOff   0   1h   {HOST}   ctl-c   <none>   <none>
+$ kubectl get deploy -n kube-system kube-ovn-controller\\nkube-ovn-controller   0/3     3            0           210d
 Error from server: error dialing backend: dial tcp {HOST}:10250: connect: connection refused
 ping: {HOST}: Destination Host Unreachable, 100% packet loss, host is down
 ctl-c is down since the power cut
