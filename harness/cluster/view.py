@@ -15,6 +15,8 @@ from harness.cluster.addresses import host_of, split_list
 
 CENTRAL = "ovn-central"
 """The Deployment of the databases, its container, and the value of its pods' label app."""
+AGENTS = "app in (ovs,ovs-dpdk)"
+"""The selector of all pods in which an ovn-controller runs: of ovs-ovn, and of ovs-ovn-dpdk."""
 
 
 class Database(Enum):

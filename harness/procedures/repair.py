@@ -168,8 +168,7 @@ def _steps(
     yield from (Backup(database, name) for database in foreign if there is None or database.file in there)
     # Clients write to a second cluster, and two leaders that see each other end their pods (Kube-OVN from v1.14.21 on):
     # so its server is stopped first, where the label is known and places nothing else.
-    is_own = view.knows(Fact.LABEL) and view.knows(Fact.LABELLED) and "," not in key and not placement.is_reserved(key)
-    if halts := bool(foreign) and is_own and not stalled:
+    if halts := bool(foreign) and _label_is_own(view) and not stalled:
         yield from (Unlabel(name, key), DeletePod(name, host), AwaitInOrder((host, *down)))
     yield from (Backup(db) for db in DATABASES if view.leader(db) is not None and db not in stalled)
     yield from (RemoveStale(database, name, host, down) for database in members)
@@ -187,6 +186,11 @@ def _steps(
     yield AwaitVoter(name, host, down)
     if stops:
         yield ScaleMonitor(monitor.replicas if monitor is not None and monitor.replicas else 1)
+
+
+def _label_is_own(view: ClusterView) -> bool:
+    key = view.label[0]
+    return view.knows(Fact.LABEL) and view.knows(Fact.LABELLED) and "," not in key and not placement.is_reserved(key)
 
 
 def _other_cluster(view: ClusterView, database: Database, node: Node) -> bool:
@@ -233,6 +237,11 @@ def _notes(view: ClusterView, node: Node, found: Ills, files: Files) -> tuple[st
         notes.append(
             f"its {names} is of another cluster: rows that clients have written there are in its backup and in the old "
             "file, and nowhere else; afterwards restart kube-ovn-controller, which writes again what Kubernetes knows"
+        )
+    if any(_other_cluster(view, db, node) for db in found.anew) and not _label_is_own(view):
+        notes.append(  # Kube-OVN's leader checker then compacts every 5 s (pkg/ovn_leader_checker/ovn.go)
+            "its server runs until the restart. With ENABLE_COMPACT=true it may write its file again, and stay in "
+            "the other cluster: then run this repair once more"
         )
     kept = f"the old files stay in {view.directory} as *.aside-TIME"
     if unread := _unread(view, node, found, files):

@@ -290,7 +290,8 @@ stop_central() (
 reset_agents() (
   live=$(live_nodes) || fail "$live"
   row='{.metadata.name}|{.spec.nodeName}{"\n"}'
-  rows=$(k get pod -l app=ovs -o "jsonpath={range .items[*]}$row{end}") &&
+  agents='app in (ovs,ovs-dpdk)'
+  rows=$(k get pod -l "$agents" -o "jsonpath={range .items[*]}$row{end}") &&
     [ -n "$rows" ] || fail 'kubectl lists no pod with the label app=ovs'
   left=$(echo "$rows" | while IFS='|' read -r pod node; do
     case $live in *" $node "*) ;; *) continue ;; esac

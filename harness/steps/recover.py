@@ -16,6 +16,7 @@ from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Fact, Nod
 from harness.cluster.backup_content import IDENTITY, BackupFile, read_backup
 from harness.cluster.database_copy import ID_DIGITS, LAST_COPY
 from harness.cluster.forecast import Forecast, Impact, Standing
+from harness.cluster.view import AGENTS
 from harness.errors import Refused, StepFailed
 from harness.executor import Executor, Reply
 from harness.steps import lines
@@ -189,7 +190,7 @@ class ResetAgents(Step):
     def commands(self, view: ClusterView) -> tuple[str, ...]:
         where = f"-n {word(view.namespace)}"
         reset = f"kubectl exec {where} $p -c openvswitch -- ovn-appctl -t ovn-controller sb-cluster-state-reset"
-        return (f"for p in $(kubectl get pod {where} -l app=ovs -o name); do {reset}; done",)
+        return (f"for p in $(kubectl get pod {where} -l {word(AGENTS)} -o name); do {reset}; done",)
 
     def act(self, executor: Executor, view: ClusterView) -> Reply | None:
         return executor.reset_agents()

@@ -136,6 +136,8 @@ class Kubectl:
 
     def _chosen(self, kind: str, arguments: Arguments) -> list[Any]:
         found = manifests.listed_as(self.lab, kind)
+        if apps := re.fullmatch(r"app in \((.*)\)", arguments["--selector"]):
+            return [one for one in found if one.app in apps[1].split(",")]
         for term in filter(None, arguments["--selector"].split(",")):
             key, equals, value = term.replace("==", "=").partition("=")
             found = [one for one in found if _has(one, key, value if equals else None)]

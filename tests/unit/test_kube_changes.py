@@ -93,10 +93,10 @@ def test_nothing_is_changed_without_the_lock(server: ApiServer, config: Path, na
 
 
 def test_an_agent_that_is_not_told_is_named(server: ApiServer, executor: KubernetesExecutor) -> None:
-    """One answers the second time, one never, and one is on a node that is not Ready."""
+    """One answers the second time, one of ovs-ovn-dpdk never, and one is on a node that is not Ready."""
     for number in (1, 2, 3):
         item = pod(number)
-        item["metadata"] |= {"name": f"ovs-ovn-{number}", "labels": {"app": "ovs"}}
+        item["metadata"] |= {"name": f"ovs-ovn-{number}", "labels": {"app": "ovs-dpdk" if number == 2 else "ovs"}}
         item["status"]["containerStatuses"][0]["name"] = "openvswitch"
         server.put(f"/api/v1/namespaces/kube-system/pods/ovs-ovn-{number}", item)
     server.objects["/api/v1/nodes/n3"]["status"]["conditions"][0]["status"] = "False"

@@ -76,6 +76,23 @@ def test_damage_that_a_server_tells_of_itself_is_believed():
     assert about(plan, SetAside) == [SB]
 
 
+def test_a_server_of_another_cluster_is_stopped_before_its_files_are_set_aside():
+    """A compaction would write them again. Where the label can't be taken away, the plan says so."""
+    view = healthy(3).view()
+    reports = [
+        replace(one, status=replace(one.status, cluster_id="feed" + one.status.cluster_id[4:]))
+        if (one.database, one.node) == (NB, C)
+        else one
+        for one in view.reports
+    ]
+    view = replace(view, reports=tuple(reports))
+    plan = repair(view, C)
+    kinds = [type(step).__name__ for step in plan.steps]
+    assert kinds.index("DeletePod") < kinds.index("SetAside")
+    assert "ENABLE_COMPACT" not in " ".join(plan.notes)
+    assert "ENABLE_COMPACT" in " ".join(repair(replace(view, unknown=frozenset({Fact.LABEL})), C).notes)
+
+
 def test_kube_ovn_monitor_is_stopped_while_a_damaged_database_is_there_and_started_again():
     """It would replace nb's file on that node within three minutes."""
     cluster = healthy(3).tell(SB, C, storage="ovsdb error: inconsistent data")

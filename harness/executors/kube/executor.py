@@ -16,6 +16,7 @@ from harness.cluster import DATABASES, ClusterView, Database, NodeFiles, Report,
 from harness.cluster.addresses import host_of
 from harness.cluster.database_copy import LAST_COPY
 from harness.cluster.statements import of_one_look
+from harness.cluster.view import AGENTS
 from harness.errors import BadInput, Locked, StepFailed
 from harness.executor import Capability, Reply, Timing
 from harness.executors.cluster import ROLLING, ClusterExecutor, Look, is_rolling
@@ -320,7 +321,7 @@ class KubernetesExecutor(ClusterExecutor):
         ready = {
             item["metadata"]["name"] for item in self.objects.list("Node", "") if kube_objects.node(item, ()).ready
         }
-        pods = [pod for pod in self._pods("app=ovs") if pod["spec"].get("nodeName") in ready]
+        pods = [pod for pod in self._pods(AGENTS) if pod["spec"].get("nodeName") in ready]
         where = self.installation.namespace
         places = [Place(where, pod["metadata"]["name"], AGENT) for pod in pods if kube_objects.running(pod, AGENT)]
         left = places
