@@ -14,7 +14,7 @@ from fake_raft.fsync import Syncer
 from fake_raft.full_disk import is_fatal
 from fake_raft.messages import Envelope, Message, Servers
 from fake_raft.network import MS, Choices, End, Network, split
-from fake_raft.profile import Profile
+from fake_raft.profile import PreVote, Profile
 from fake_raft.server import TICK, Accepted, Down, ElectionArmed, Event, Reply, Server, Tick, Up
 from fake_raft.session import Session
 from fake_raft.state import (
@@ -38,6 +38,8 @@ from fake_raft.status import Ages, CommandReply, ServerStatus, ages_of, status_l
 UNKNOWN_CLUSTER = "unknown cluster"
 ELECTION_RANGE_MS = 1000
 """The random part of every election timeout, whatever the election timer (ovsdb/raft.c)."""
+FAILED_TERMS = 2
+"""After more terms than these without a leader, the usual choice of that part differs from term to term."""
 
 LISTEN_RETRY_US = 1_000_000
 
@@ -397,8 +399,13 @@ class Process:
         clock.post(at if at > clock.now else clock.now, self._woken, wake)
 
     def _draw_election(self) -> int:
-        """The random part of an election timeout (ms)."""
-        return (self._choices.choose(self._jitter, ELECTION_RANGE_MS) + self._stagger) % ELECTION_RANGE_MS
+        """The random part of an election timeout (ms). The usual choice gives each server a fixed one, until elections
+        have failed again and again: with the pre-vote, two servers that always time out in the same order can stay one
+        term apart for ever. Real ones draw anew each time, and so get out of it."""
+        s, chosen, stagger = self._state, self._choices.choose(self._jitter, ELECTION_RANGE_MS), self._stagger
+        if not chosen and self._profile.pre_vote is not PreVote.NONE and s.term - s.log.last_term > FAILED_TERMS:
+            stagger = zlib.crc32(f"{s.term} {self.name}".encode())
+        return (chosen + stagger) % ELECTION_RANGE_MS
 
     def _applied(self, effect: Applied) -> None:
         for callback in self.on_applied:

@@ -124,6 +124,18 @@ def test_early_pre_vote_lets_some_healed_followers_depose_a_leader() -> None:
 
 
 @each_release
+@pytest.mark.parametrize("number", [1, 2])
+@pytest.mark.parametrize("away", [12, 14, 16])
+def test_two_servers_find_a_leader_after_a_restart(profile: Profile, number: int, away: int) -> None:
+    """With the pre-vote the server that came back may stay one term behind for some rounds, but not for ever."""
+    cluster = Cluster(profile, timer=5000).form(2)
+    cluster.at[number].kill()
+    cluster.run(away)
+    cluster.start(number)
+    assert cluster.until(lambda: bool(cluster.leaders()), 90)
+
+
+@each_release
 def test_a_vote_for_a_log_that_is_behind_is_silence(profile: Profile) -> None:
     cluster = Cluster(profile).form(3)
     cluster.at[3].kill()
