@@ -19,7 +19,7 @@ LONG = "3600s"
 def alarm(word: str, seconds: float) -> socket.socket:
     """A socket that can be read when so many cluster seconds are over. ``word``: whether somebody sleeps meanwhile, or
     it is a limit for something that goes on."""
-    found = socket.create_connection(("127.0.0.1", int(os.environ["OVNSWAP_LAB_CLOCK"])))
+    found = socket.create_connection(("127.0.0.1", int(os.environ["OVNSWAP_LAB_CLOCK"])), None)
     found.sendall(f"{word} {seconds:f}\n".encode())
     return found
 
@@ -51,7 +51,7 @@ def note(*words: str) -> None:
 
 def tell(lines: Iterable[object], *words: str, how: str = "call") -> None:
     """Say in a sandbox what is called next, or is ``lacking``, and from which lines of the script."""
-    with socket.create_connection(("127.0.0.1", int(os.environ["OVNSWAP_LAB_CLOCK"]))) as lab:
+    with socket.create_connection(("127.0.0.1", int(os.environ["OVNSWAP_LAB_CLOCK"])), None) as lab:
         text = f"{how} {len(words)} {' '.join(map(str, lines))}\n" + "".join(f"{word}\0" for word in words)
         lab.sendall(text.encode())
         lab.recv(1)

@@ -1,19 +1,23 @@
 """Python imports this by itself: in a sandbox its clocks, sleeps and time limits are of the cluster's time, which goes
-on when all programs wait. What waits in C alone (a socket's own time limit) still goes by the machine's clock.
+on when all programs wait. Timers of signals, SimpleQueue and extensions in C still go by the machine's clock.
 The lab learns what is called from where."""
 
+import _thread
 import datetime
 import math
 import mmap
 import os
 import random
+import select
 import selectors
 import shutil
+import socket
 import struct
 import sys
 import threading
 import time
 import traceback
+from collections.abc import Callable
 from contextlib import suppress
 from typing import Any
 
@@ -29,7 +33,8 @@ SHOWN = "/lab/clock"
 clock: mmap.mmap | None = None
 with suppress(OSError), open(SHOWN, "rb") as shown:
     clock = mmap.mmap(shown.fileno(), 8, access=mmap.ACCESS_READ)
-real_datetime, real_select, real_wait = datetime.datetime, selectors.DefaultSelector.select, threading.Condition.wait
+real_datetime, real_wait, real_join = datetime.datetime, threading.Condition.wait, threading.Thread.join
+real_select, real_poll = select.select, select.poll
 
 
 def now() -> float:
@@ -42,25 +47,106 @@ def sleep(seconds: float) -> None:
     programs.wait(seconds if seconds >= POLLS else LOOKS)
 
 
-def select(self, timeout=None):  # type: ignore[no-untyped-def]
-    """What asyncio waits with."""
-    found = real_select(self, None if timeout is None else 0)
-    if found or timeout is None or timeout <= 0:
+def alarm(seconds: float) -> socket.socket:
+    """A little late, as real ones are: subprocess goes on asking until its time limit has been exceeded."""
+    over: socket.socket = programs.alarm("sleep", math.floor(seconds * 1000 + 1) / 1000)
+    return over
+
+
+def select_files(reads: Any, writes: Any, errors: Any, timeout: float | None = None) -> Any:
+    found = real_select(reads, writes, errors, None if timeout is None else 0)
+    if any(found) or not timeout:
         return found
-    with programs.alarm("sleep", math.ceil(timeout * 1000) / 1000) as over:
-        self.register(over, selectors.EVENT_READ)
-        try:
-            found = real_select(self, None)
-        finally:
-            self.unregister(over)
-    return [one for one in found if one[0].fileobj is not over]
+    with alarm(timeout) as over:
+        found = real_select([*reads, over], writes, errors)
+    return [one for one in found[0] if one is not over], *found[1:]
+
+
+class Poll:
+    """What asyncio, sockets, subprocess and the exec of the package kubernetes wait with."""
+
+    def __init__(self) -> None:
+        self._real = real = real_poll()
+        self.register, self.modify, self.unregister = real.register, real.modify, real.unregister
+
+    def poll(self, milliseconds: float | None = None) -> list[tuple[int, int]]:
+        if milliseconds is None or milliseconds <= 0:
+            return self._real.poll(milliseconds)
+        if found := self._real.poll(0):
+            return found
+        with alarm(milliseconds / 1000) as over:
+            self.register(over, select.POLLIN)
+            try:
+                return [one for one in self._real.poll() if one[0] != over.fileno()]
+            finally:
+                self.unregister(over)
+
+
+def with_limit(read: Callable[..., Any], not_yet: type[OSError]) -> Callable[..., Any]:
+    """``read``, a method of sockets, which raises ``not_yet`` if it may not wait and nothing is there."""
+
+    def limited(self: socket.socket, *arguments: Any, **options: Any) -> Any:
+        while timeout := self.gettimeout():
+            self.settimeout(0)
+            try:
+                with suppress(not_yet):
+                    return read(self, *arguments, **options)
+            finally:
+                self.settimeout(timeout)
+            waiting = Poll()
+            waiting.register(self, select.POLLIN)
+            if not waiting.poll(timeout * 1000):
+                raise TimeoutError("timed out")
+        return read(self, *arguments, **options)
+
+    return limited
+
+
+def within(seconds: float, attempt: Callable[[], bool]) -> bool:
+    """Whether ``attempt`` succeeds in time. No alarm can end a wait for a lock, so it is tried again and again."""
+    end, pause = now() + seconds, 0.001
+    while not attempt():
+        if (left := end - now()) < 0.001:
+            return False
+        programs.wait(min(pause, left))
+        pause = min(4 * pause, LOOKS)
+    return True
+
+
+class Lock:
+    make: Any = staticmethod(_thread.allocate_lock)
+
+    def __init__(self) -> None:
+        self._real = self.make()
+
+    def __getattr__(self, name: str) -> Any:
+        return getattr(self._real, name)
+
+    def acquire(self, blocking: bool = True, timeout: float = -1) -> Any:
+        if blocking and timeout > 0:
+            return within(timeout, lambda: self._real.acquire(False))
+        return self._real.acquire(blocking, timeout)
+
+    __enter__ = acquire
+
+    def __exit__(self, *_: object) -> None:
+        self._real.release()
+
+
+class RLock(Lock):
+    make = _thread.RLock
+
+
+def join(self: threading.Thread, timeout: float | None = None) -> None:
+    real_join(self, None if timeout is None else 0)
+    within(timeout or 0, lambda: not self.is_alive())
 
 
 def wait(self, timeout=None):  # type: ignore[no-untyped-def]
     """What queues, events and futures wait with: as in threading, but that an alarm ends it."""
     if timeout is None or timeout <= 0:
         return real_wait(self, timeout)
-    waiter, expired = threading.Lock(), []
+    waiter, expired = _thread.allocate_lock(), []
     waiter.acquire()
     self._waiters.append(waiter)
     state = self._release_save()
@@ -106,6 +192,8 @@ def of_now(function):  # type: ignore[no-untyped-def]
 
 time.sleep = sleep  # type: ignore[assignment]
 if clock is not None:
+    import ssl
+
     began = now()
     time.time, time.monotonic = now, lambda: now() - began + 1000.0
     time.time_ns, time.monotonic_ns = lambda: int(now() * 1e9), lambda: int(time.monotonic() * 1e9)
@@ -119,9 +207,21 @@ if clock is not None:
     time.strftime = lambda form, *when: real_strftime(form, *(when or [time.localtime()]))
     time.asctime = lambda *when: real_asctime(*(when or [time.localtime()]))
     threading._time = time.monotonic  # type: ignore[attr-defined]  # it has taken the machine's already
-    selectors.DefaultSelector.select = select  # type: ignore[method-assign]
-    threading.Condition.wait = wait  # type: ignore[method-assign]
-    datetime.datetime = Datetime  # type: ignore[misc]
+    for owner, name, ours in (
+        (selectors, "DefaultSelector", selectors.PollSelector),
+        (selectors.PollSelector, "_selector_cls", Poll),
+        (select, "select", select_files),
+        (select, "poll", Poll),
+        (socket.socket, "recv", with_limit(socket.socket.recv, BlockingIOError)),
+        (socket.socket, "recv_into", with_limit(socket.socket.recv_into, BlockingIOError)),
+        (ssl.SSLSocket, "read", with_limit(ssl.SSLSocket.read, ssl.SSLWantReadError)),
+        (threading, "Lock", Lock),
+        (threading, "RLock", RLock),
+        (threading.Thread, "join", join),
+        (threading.Condition, "wait", wait),
+        (datetime, "datetime", Datetime),
+    ):
+        setattr(owner, name, ours)
     random.seed(0)
 
 
