@@ -247,6 +247,7 @@ def _lines(
     yield ""
     yield f"rights: {f'those of the ServiceAccount {found[0].calm.account}' if found[0].calm.account else 'all'}"
     yield from (f"not applied, as a lab has no such thing: {clean(one)}" for one in found[0].calm.left_out)
+    yield from (f"not tried, as a lab calls no webhook: {clean(one)}" for one in found[0].calm.webhooks)
     yield from (f"refused: {clean(act)}" for act in dict.fromkeys(act for one in found for act in one.calm.refused))
     for one in found:
         if one.calm.reasons and not one.own(one.calm):
@@ -287,7 +288,8 @@ def _data(controller: Controller, found: Sequence[Tried], code: ExitCode, trial:
         reasons = [{"end": one.end, "reason": one.words, "lastRequest": one.last} for one in ran.reasons]
         more = {"log": str(trial.log(tried, ran)), "again": trial.again(tried, ran)} if ran in tried.bad else {}
         found = {"fault": str(ran.hit) if ran.hit else None, "reasons": reasons, "digest": ran.digest}
-        return {**found, "refused": list(ran.refused), **more}
+        skipped = {"notApplied": list(ran.left_out), "webhooksNotCalled": list(ran.webhooks)}
+        return {**found, "refused": list(ran.refused), **skipped, **more}
 
     events = [
         {

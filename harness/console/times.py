@@ -45,6 +45,7 @@ class Times:
         """How often the command that is carried out was called before."""
         self.step = math.inf
         """Cluster seconds that pass at most between two calls of those."""
+        self.tick = TICK
         self._cluster = cluster
         self._wall = wall
         self._known = [(cluster.kube.now(), wall())]
@@ -84,7 +85,7 @@ class Times:
         """Let time pass for ever."""
         while True:
             self.advance()
-            await asyncio.sleep(TICK)
+            await asyncio.sleep(self.tick)
 
     def skip(self, seconds: float) -> None:
         """Let cluster seconds pass at once, for somebody who waits for nothing else."""

@@ -88,9 +88,12 @@ def pod_of(objects: Sequence[Object], program: str, namespace: str) -> Controlle
 
     meta, spec, container = max(pods, key=rank)
     account = spec.get("serviceAccountName") or "default"
-    data = {
-        (one["kind"], one["metadata"]["name"]): _data(one) for one in objects if one["kind"] in ("Secret", "ConfigMap")
-    }
+    data = dict[tuple[str, str], dict[str, bytes]]()
+    for one in (one for one in objects if one["kind"] in ("Secret", "ConfigMap")):
+        encoded, plain = ("data", "stringData") if one["kind"] == "Secret" else ("binaryData", "data")
+        content = {key: base64.b64decode(text) for key, text in (one.get(encoded) or {}).items()}
+        content |= {key: text.encode() for key, text in (one.get(plain) or {}).items()}
+        data[one["kind"], one["metadata"]["name"]] = content
     own = {"metadata.namespace": meta["namespace"], "metadata.name": meta["name"], "spec.serviceAccountName": account}
     variables = dict(_variables(container, data, own))
     return ControllerPod(meta["namespace"], account if bound else "", variables, dict(_files(spec, container, data)))
@@ -98,12 +101,6 @@ def pod_of(objects: Sequence[Object], program: str, namespace: str) -> Controlle
 
 Data = Mapping[tuple[str, str], Mapping[str, bytes]]
 """The content of Secrets and ConfigMaps, by kind and name."""
-
-
-def _data(item: Object) -> dict[str, bytes]:
-    encoded, plain = ("data", "stringData") if item["kind"] == "Secret" else ("binaryData", "data")
-    found = {key: base64.b64decode(text) for key, text in (item.get(encoded) or {}).items()}
-    return found | {key: text.encode() for key, text in (item.get(plain) or {}).items()}
 
 
 def _named(source: Object, suffix: str, data: Data) -> Iterator[tuple[Object, Mapping[str, bytes]]]:

@@ -57,6 +57,8 @@ CUT_OFF = 120.0
 """Cluster seconds for which a member can't be reached."""
 MAY_LAG = 600.0
 """Seconds of ours that a run may take longer than its cluster seconds."""
+TICK = 0.5
+"""Seconds between two looks at a controller that has a clock of its own, and at its cluster: dozens run at once."""
 ACCOUNT = "/var/run/secrets/kubernetes.io/serviceaccount"
 SIGNS = ("/leases", "/events")
 """Parts of the URLs by which a controller only says that it lives, and what it has done: no changes."""
@@ -69,6 +71,7 @@ _OF_MEMBERS = re.compile(
 """Requests that may change a member, its files, its pod or the lists of addresses."""
 SAME_MOMENT = 60.0
 """Cluster seconds within which the same harm in two runs counts as one."""
+WITH_WEBHOOKS = ("MutatingWebhookConfiguration", "ValidatingWebhookConfiguration", "CustomResourceDefinition")
 KEPT = ("HOME", "KUBECONFIG", "PATH")
 """Variables of the sandbox that manifests do not change."""
 LONGEST_LOG = 16 * 1024**2
@@ -196,6 +199,8 @@ class Ran:
     happened: tuple[tuple[float, str], ...] = ()
     left_out: tuple[str, ...] = ()
     """Objects of its manifests that a lab does not have."""
+    webhooks: tuple[str, ...] = ()
+    """Objects of its manifests, or that it made, which name a webhook: a lab calls none."""
     began: float = 0.0
     """When the event began."""
 
@@ -314,6 +319,8 @@ def run(
     with stage(spec, seed, partial(DrivenTimes, in_turn=True) if driven else Times) as lab, ExitStack() as stack:
         if isinstance(lab.times, DrivenTimes):
             lab.times.show(lab.folder / "clock")
+        else:
+            lab.times.tick = TICK
         running = _Instances(lab, controller, stack) if controller is not None else None
         follower = _Follower(lab, running, hit, until)
         begun = list[float]()
@@ -329,7 +336,7 @@ def run(
                 break
             else:
                 running.look()
-                time.sleep(0.05)
+                time.sleep(0.05 if driven else TICK)
         lab.boxes.clear()
         stack.close()
         changes = tuple(follower.changes)
@@ -348,6 +355,12 @@ def run(
             refused=tuple(str(act) for _, act in lab.server.access.refused),
             began=start,
             left_out=tuple(running.left_out) if running else (),
+            webhooks=tuple(
+                f"{kind} {one['metadata']['name']}"
+                for kind in WITH_WEBHOOKS
+                for one in lab.cluster.kube.store.list(kind)
+                if one.get("webhooks") or (one.get("spec", {}).get("conversion") or {}).get("webhook")
+            ),
             happened=tuple(lab.books.infrastructure.happened),
         )
 
@@ -358,7 +371,21 @@ def _reasons(lab: Stage, changes: Sequence[Asked], died: Sequence[int], *, calm:
     now, last = lab.cluster.now(), _last(changes, math.inf)
     nodes = [one["metadata"] for one in lab.cluster.kube.store.list("Node")]
     judged: Judged = lab.server.do(lab.books.end)
-    yield from _unsafe(judged, changes, calm=calm)
+    for words in (*judged.end.lost, *judged.end.violations):
+        if not _is_disorder(words):
+            yield Reason("unsafe", words, last)
+    outages = list[Reason]()  # that no fault explains
+    for database in DATABASES if calm else ():
+        losses = [one.at for one in judged.recording.margins[database] if one.servers is None or one.servers < 0]
+        for since, until in judged.history.gaps(database):
+            lost, seconds = next((at for at in losses if since <= at < until), None), until - since
+            if lost is not None:
+                words = f"{database} loses its majority at {clock(lost)}, and takes no writes for {seconds:.0f} s"
+                outages.append(Reason("unsafe", words, _last(changes, lost), seconds, lost))
+            elif seconds > LONGEST_STALL:
+                words = f"{database} takes no writes for {seconds:.0f} s, from {clock(since)} on"
+                outages.append(Reason("unsafe", words, _last(changes, since), seconds, since))
+    yield from sorted(outages, key=lambda one: one.at)
     for meta in nodes:
         if "deletionTimestamp" in meta:
             kept = ", ".join(meta["finalizers"])
@@ -402,25 +429,6 @@ def _begin(lab: Stage, event: Event, begun: list[float], changes: Sequence[Asked
     lab.times.passed.append(look)
     lab.server.do(lambda: kube.clock.call_later(CALM, come))
     return lambda: bool(ends) and ends[0] - kube.now() < 1e-6  # less than the clocks of labs know
-
-
-def _unsafe(judged: Judged, changes: Sequence[Asked], *, calm: bool) -> Iterator[Reason]:
-    """What must never happen, and what no fault explains: a majority that is lost, and writes that stop for long."""
-    for words in (*judged.end.lost, *judged.end.violations):
-        if not _is_disorder(words):
-            yield Reason("unsafe", words, _last(changes, math.inf))
-    outages = list[Reason]()
-    for database in DATABASES if calm else ():
-        losses = [one.at for one in judged.recording.margins[database] if one.servers is None or one.servers < 0]
-        for since, until in judged.history.gaps(database):
-            lost, seconds = next((at for at in losses if since <= at < until), None), until - since
-            if lost is not None:
-                words = f"{database} loses its majority at {clock(lost)}, and takes no writes for {seconds:.0f} s"
-                outages.append(Reason("unsafe", words, _last(changes, lost), seconds, lost))
-            elif seconds > LONGEST_STALL:
-                words = f"{database} takes no writes for {seconds:.0f} s, from {clock(since)} on"
-                outages.append(Reason("unsafe", words, _last(changes, since), seconds, since))
-    yield from sorted(outages, key=lambda one: one.at)
 
 
 def _is_disorder(violation: str) -> bool:

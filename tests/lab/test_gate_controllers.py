@@ -59,6 +59,15 @@ spec:
   scope: Namespaced
   names: {plural: members, singular: member, kind: Member}
   versions: [{name: v1, served: true, storage: true, schema: {openAPIV3Schema: {type: object}}}]
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingWebhookConfiguration
+metadata: {name: members}
+webhooks:
+  - name: members.example.org
+    admissionReviewVersions: [v1]
+    sideEffects: None
+    clientConfig: {service: {name: keeper, namespace: default}}
 """
 """As charts print them: in any order."""
 
@@ -155,6 +164,39 @@ time.sleep(1e6)
 """
     ran = runs(text)
     assert ran.output.split() == ["150", "150", "150", "0", "True"]
+
+
+@in_a_sandbox
+def test_time_limits_of_sockets_and_locks_are_of_the_clusters_time(runs: Runs) -> None:
+    """A controller that lists anew when its watch has been silent relies on the first one."""
+    text = """
+import contextlib, select, socket, subprocess, threading
+socket.setdefaulttimeout(20)
+headers = {"Authorization": "Bearer " + open(account + "token").read()}
+question = urllib.request.Request(server + "/api/v1/namespaces/default/secrets?watch=1", headers=headers)
+watch, (silent, other) = urllib.request.urlopen(question, context=trusted), socket.socketpair()
+lock, again = threading.Lock(), threading.RLock()
+def hold():
+    with lock, again:
+        time.sleep(165)
+holder = threading.Thread(target=hold)
+holder.start()
+time.sleep(1)
+for wait in (
+    watch.read, lambda: silent.recv(1), lambda: select.select([silent], [], [], 20),
+    lambda: subprocess.run(["tail", "-f", "/dev/null"], capture_output=True, timeout=20),
+    lambda: lock.acquire(timeout=20), lambda: again.acquire(timeout=20), lambda: holder.join(20),
+    lambda: lock.acquire(timeout=100),
+):
+    began = time.monotonic()
+    with contextlib.suppress(TimeoutError, subprocess.TimeoutExpired):
+        wait()
+    print(round((time.monotonic() - began) / 5) * 5)
+threading.Timer(5, other.send, [b"late"]).start()
+print(silent.recv(9).decode())
+time.sleep(1e6)
+"""
+    assert runs(text).output.split() == [*["20"] * 7, "25", "late"]
 
 
 @sampled
@@ -459,10 +501,13 @@ def test_the_gate_says_which_events_end_badly(tmp_path: Path, monkeypatch: pytes
     found = json.loads(result.stdout)
     assert (result.exit_code, found["verdict"]) == (0, "passed"), result.output
     assert [one["event"] for one in found["programs"][0]["events"]] == ["quiet", "gone"]
+    hook = "ValidatingWebhookConfiguration members"
+    assert found["programs"][0]["events"][0]["runs"][0]["webhooksNotCalled"] == [hook]
     result = ovnswap(*shared, "--controller", f"{sys.executable} missing.py", "-o", "github")
     assert result.exit_code == 1
     assert result.stdout.startswith("::error ")
     assert "crashes: the controller ended" in result.stdout
+    assert f"not tried, as a lab calls no webhook: {hook}" in result.stdout
 
 
 @in_a_sandbox
