@@ -44,7 +44,7 @@ HEEDS = 2.0
 BACKENDS = ("sim", "ovsdb")
 """The backends with a modelled Kubernetes."""
 
-NEEDS = ("aiohttp", "jsonpatch", "trustme")
+NEEDS = ("aiohttp", "trustme")
 PROMPT = """[ -r ~/.bashrc ] && . ~/.bashrc
 {exports}
 PATH=$OVNSWAP_LAB/bin:$PATH

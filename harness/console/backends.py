@@ -6,12 +6,40 @@ import asyncio
 from collections.abc import Callable
 from typing import Any
 
+from fake_kube.kube_ovn import beside
+from fake_kube.profile import kube_ovn_profile
 from harness.console.cluster import LabCluster, Nodes, Sleep
 from harness.console.files import MachineTree, Tree
 from harness.console.ovn import Ovn
 from harness.console.shell import Program
 from harness.console.times import TICK, Times
 from harness.executors.sim.executor import SimulatedExecutor
+
+AGE = 3600.0
+"""Cluster seconds that the cluster has run when somebody comes."""
+
+CONTROL_PLANE = ("node-role.kubernetes.io/control-plane", "node-role.kubernetes.io/master")
+"""Labels of its nodes; Kubernetes before 1.20 and after 1.23 has only one of them (kubeadm)."""
+
+STARTS = 60.0
+"""Cluster seconds in which their pods have to be Ready."""
+
+
+def prepare(cluster: LabCluster, age: float = AGE) -> None:
+    """Add what else Kube-OVN installs, and the labels of the control plane: the members are on its nodes. A simulated
+    cluster then runs for ``age`` cluster seconds; a real one would take as long."""
+    spec, store = cluster.spec, cluster.kube.store
+    with cluster.guard():
+        for item in beside(kube_ovn_profile(spec.versions.kube_ovn), spec.label):
+            store.create(item["kind"], cluster.kube.namespace, item)
+        for node in spec.node_names()[: spec.members]:
+            if cluster.kube.nodes.get(node) is not None:
+                store.patch("Node", "", node, {"metadata": {"labels": dict.fromkeys(CONTROL_PLANE, "")}})
+    if isinstance(cluster, SimulatedExecutor):
+        cluster.sleep(age)
+        cluster.count_from_now()
+    else:
+        cluster.wait(lambda: all(pod.ready for pod in cluster.view().pods), STARTS, "its pods to be Ready")
 
 
 def nodes_of(cluster: LabCluster) -> Nodes:

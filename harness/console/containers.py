@@ -42,7 +42,7 @@ class Containers:
         self._called = called
         self._cluster = cluster
         self._times = times
-        self._nodes = nodes_of(cluster)
+        self.nodes = nodes_of(cluster)
         self._own: dict[tuple[str, int], Tree] = {}
 
     def inside(self, pod: Object, container: str) -> Shell:
@@ -60,7 +60,7 @@ class Containers:
         if not machine.powered:
             raise NotRunning(f"error dialing backend: dial tcp {machine.address}:10250: i/o timeout")
         volumes = {one["name"]: (one.get("hostPath") or {}).get("path") for one in spec.get("volumes") or []}
-        node = self._nodes.files(machine.name)
+        node = self.nodes.files(machine.name)
         mounts = [
             Mount(one["mountPath"], node, path)
             for one in found.get("volumeMounts") or []
@@ -78,7 +78,7 @@ class Containers:
 
     def _files_of(self, pod: str, restarts: int) -> Tree:
         if (pod, restarts) not in self._own:
-            self._own[pod, restarts] = self._nodes.new_files()
+            self._own[pod, restarts] = self.nodes.new_files()
         return self._own[pod, restarts]
 
     def on(self, node: str) -> Shell:
@@ -89,7 +89,7 @@ class Containers:
             raise NotRunning(f"ssh: Could not resolve hostname {node}: Name or service not known")
         if not machine.powered:
             raise NotRunning(f"ssh: connect to host {node} port 22: No route to host")
-        files = Files(self._nodes.files(machine.name))
+        files = Files(self.nodes.files(machine.name))
         files.here = "/root"
         return self._shell(machine.name, files, {}, services(self._cluster, machine.name))
 
@@ -97,7 +97,7 @@ class Containers:
         self, node: str, files: Files, variables: dict[str, str], more: Mapping[str, Program] | None = None
     ) -> Shell:
         programs = usual(self._times.sleep, node, lambda: self._times.stamp(self._cluster.kube.now()))
-        programs |= self._nodes.programs(node, self._times.sleep)
+        programs |= self.nodes.programs(node, self._times.sleep)
         return Shell({**programs, **(more or {})}, files, variables, self.note)
 
     def note(self, words: str) -> None:
@@ -106,7 +106,7 @@ class Containers:
 
     async def run(self, shell: Shell, words: list[str], streams: Streams) -> int | None:
         """Run a program, not a line of a shell. None: there is no such program."""
-        if posixpath.basename(words[0]) not in shell.programs:
+        if posixpath.basename(words[0]) not in shell.programs and not shell.place:
             self.note(f"{' '.join(words)} in a container")
             return None
         try:

@@ -162,8 +162,7 @@ class MachineTree(Tree):
     def remove(self, path: str) -> None:
         if any(self._kept(path)):
             self._machine.wipe((posixpath.basename(path),))
-        else:
-            super().remove(path)
+        super().remove(path)
 
 
 def as_disk(content: Content) -> Disk | None:

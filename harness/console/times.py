@@ -26,6 +26,15 @@ TICK = 0.05
 LAG = 1.0
 """Seconds for which the cluster catches up at once, when nobody let time pass for longer."""
 
+REQUEST = 0.05
+"""Cluster seconds that each request takes."""
+
+OFTEN = 20
+"""From twice as many calls of the same command on each takes longer: nothing else would end a loop without a sleep."""
+
+DAY = 86400.0
+"""A run begins at midnight (UTC): its dates are of today, and the same all day."""
+
 
 class Times:
     """Lets cluster time pass as wall time does, ``speed`` times as fast.
@@ -77,6 +86,17 @@ class Times:
         while not is_over():
             await self.sleep(STEP)
 
+    async def within(self, seconds: float, is_over: Callable[[], bool]) -> bool:
+        """Whether that becomes true before so many cluster seconds are over."""
+        over = asyncio.create_task(self.sleep(seconds, limit=True))
+        ends = asyncio.create_task(self.wait_until(is_over))
+        try:
+            await asyncio.wait({over, ends}, return_when=asyncio.FIRST_COMPLETED)
+            return ends.done()
+        finally:
+            over.cancel()
+            ends.cancel()
+
     async def ask(self, question: Callable[[], Any]) -> Any:
         """Call ``question``, which asks servers, and return its answer."""
         return question()
@@ -125,6 +145,43 @@ class Times:
     def now(self) -> float:
         """The clock of people, in seconds since 1970."""
         return self._wall()
+
+
+class Over(Exception):
+    """The time of a script that is played is over."""
+
+
+class PlayedTimes(Times):
+    """The clock of a script: it goes on when the script asks or waits, and only then. At ``until``, in cluster seconds,
+    and when somebody has ``stopped`` it, :class:`Over` is raised. While it is ``frozen`` no time passes."""
+
+    def __init__(self, cluster: LabCluster) -> None:
+        began, today = cluster.kube.now(), time.time() // DAY * DAY
+        super().__init__(cluster, 1.0, lambda: today + cluster.kube.now() - began)
+        self.until, self.frozen = math.inf, False
+        self.stopped: Callable[[], bool] = lambda: False
+
+    def advance(self) -> None:
+        """Nothing: time does not pass by itself."""
+
+    def begin_request(self) -> None:
+        self._pass(REQUEST * max(1, self.repeated // OFTEN) ** 2)
+
+    async def sleep(self, seconds: float, *, limit: bool = False) -> None:
+        self._pass(seconds)
+
+    async def within(self, seconds: float, is_over: Callable[[], bool]) -> bool:
+        for _ in range(0 if self.frozen else math.ceil(seconds / STEP)):
+            self._pass(STEP)
+            if is_over():
+                return True
+        return False
+
+    def _pass(self, seconds: float) -> None:
+        left = self.until - self._cluster.now()
+        self._run(0 if self.frozen else min(seconds, left), seconds)
+        if seconds >= left or self.stopped():
+            raise Over
 
 
 @lru_cache(maxsize=4096)

@@ -1,6 +1,6 @@
-"""The small programs that every container has: files, text, and what a shell's scripts lean on.
+"""The small programs that every machine has: files, text, and what a shell's scripts lean on.
 
-Each knows the options that people use in an ovn-central container; others it refuses as the program would.
+Each knows the options that people use in runbooks.
 """
 
 from __future__ import annotations
@@ -9,17 +9,24 @@ import base64
 import gzip
 import hashlib
 import io
+import json
 import posixpath
 import re
+import shlex
 import tarfile
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping
+from copy import copy
 from dataclasses import replace
 from datetime import datetime
 from fnmatch import fnmatchcase
+from functools import partial
+from itertools import groupby, takewhile
+from typing import Any
 
 from harness.console.cluster import Sleep
+from harness.console.expressions import Left, Machine, Parser, Tree, formatted, number, regex, unescaped
 from harness.console.files import NoFile, as_bytes
-from harness.console.shell import Call, Ended, LoopControl, Program, Unknown
+from harness.console.shell import Call, Ended, Input, LoopControl, Program, Returned, Shell, Unknown
 
 DISK = 100 << 20
 """KiB of each node's disk."""
@@ -28,8 +35,9 @@ GZIPPED = b"\x1f\x8b"
 """How such a file begins."""
 
 
-def parted(words: list[str], valued: str = "") -> tuple[dict[str, str], list[str]]:
-    """(options by their letter or long name, the other words). ``valued`` are letters that take a value."""
+def parted(words: list[str], valued: str = "", plain: str | None = None) -> tuple[dict[str, str], list[str]]:
+    """(options by their letter or long name, the other words). ``valued`` are letters that take a value; the values of
+    a repeated one are lines. Raises :class:`Unknown` for other options than these and ``plain``, if that is given."""
     options: dict[str, str] = {}
     rest: list[str] = []
     left = iter(words)
@@ -42,11 +50,14 @@ def parted(words: list[str], valued: str = "") -> tuple[dict[str, str], list[str
         elif word.startswith("-") and len(word) > 1:
             for at, letter in enumerate(word[1:], start=2):
                 if letter in valued:
-                    options[letter] = word[at:] or next(left, "")
+                    before = f"{options[letter]}\n" if letter in options else ""
+                    options[letter] = before + (word[at:] or next(left, ""))
                     break
                 options[letter] = ""
         else:
             rest.append(word)
+    if plain is not None and {*options} - {*valued, *plain}:
+        raise Unknown(f"{' '.join(words)}: these options are not in this lab")
     return options, rest
 
 
@@ -267,89 +278,151 @@ async def _input(call: Call, paths: list[str]) -> bytes:
     return found
 
 
-def _pattern(text: str, *, extended: bool, fixed: bool = False) -> str:
-    """A pattern of grep or sed as Python has it."""
-    if fixed:
-        return re.escape(text)
-    text = re.sub(r"\[:(alnum|alpha|digit|space):\]", lambda one: _CLASSES[one[1]], text)
-    return (
-        text if extended else re.sub(r"\\?([|(){}+?])", lambda one: one[1] if len(one[0]) > 1 else f"\\{one[1]}", text)
-    )
-
-
-_CLASSES = {"alnum": "A-Za-z0-9", "alpha": "A-Za-z", "digit": "0-9", "space": r"\s"}
+async def _lines(call: Call, paths: list[str]) -> list[str]:
+    text = (await _input(call, paths)).decode(errors="replace")
+    return text.removesuffix("\n").split("\n") if text else []
 
 
 async def grep(call: Call) -> int:
-    options, rest = parted(call.words, valued="eABCm")
-    if "e" in options:
-        rest.insert(0, options["e"])
-    if not rest:
+    options, rest = parted(call.words, "eABm", "EFPGvcoqiwxsah")
+    options |= {"egrep": {"E": ""}, "fgrep": {"F": ""}}.get(call.name, {})
+    if "e" not in options and not rest:
         return call.fail("usage: grep [OPTION]... PATTERNS [FILE]...", 2)
+    given = (options["e"] if "e" in options else rest.pop(0)).split("\n")
+    made = re.escape if "F" in options else str if "P" in options else partial(regex, extended="E" in options)
+    form = "^(?:{})$" if "x" in options else r"(?<!\w)(?:{})(?!\w)" if "w" in options else "{}"
+    before, _, kept = form.format("|".join(map(made, given))).rpartition(r"\K")
+    wanted = re.compile(f"{before}(?P<kept>{kept})", re.I if "i" in options else 0)
     try:
-        text = (await _input(call, rest[1:])).decode(errors="replace")
-        wanted = re.compile(
-            _pattern(rest[0], extended="E" in options, fixed="F" in options), re.I if "i" in options else 0
-        )
+        lines = await _lines(call, rest)
     except NoFile as problem:
         return call.fail(str(problem), 2)
-    except re.error as error:
-        return call.fail(str(error), 2)
-    lines = [line for line in text.splitlines() if (wanted.search(line) is None) == ("v" in options)]
-    if "q" not in options:
-        if "c" in options:
-            call.say(f"{len(lines)}\n")
-        elif "o" in options:
-            call.say("".join(f"{one[0]}\n" for line in lines for one in wanted.finditer(line)))
-        else:
-            call.say("".join(f"{line}\n" for line in lines))
-    return int(not lines)
+    found = [at for at, line in enumerate(lines) if (wanted.search(line) is None) == ("v" in options)]
+    found = found[: 1 if "q" in options else int(options.get("m", len(found)))]
+    if found and options.keys() & {"q", "m"}:
+        call.shell.watcher.taken = sum(len(line) + 1 for line in lines[: found[-1] + 1])
+    near = {at + more for at in found for more in range(-int(options.get("B", 0)), int(options.get("A", 0)) + 1)}
+    said = [line for at, line in enumerate(lines) if at in near]
+    if "o" in options:
+        said = [one["kept"] for line in said for one in wanted.finditer(line) if one["kept"]]
+    _say(call, [] if "q" in options else [str(len(found))] if "c" in options else said)
+    return int(not found)
+
+
+_ADDRESS = r"\d+|\$|/(?:\\.|[^/])*/"
+_SED = re.compile(
+    rf"[\s;]*(?P<first>{_ADDRESS})?(?:,(?P<last>{_ADDRESS}))? *(?P<not>!?)(?:(?P<verb>[pdq])|"
+    r"s(?P<sign>.)(?P<old>(?:\\.|.)*?)(?P=sign)(?P<new>(?:\\.|.)*?)(?P=sign)(?P<flags>[gp]*))(?:\s*$|\s*[;\n])"
+)
 
 
 async def sed(call: Call) -> int:
-    """``s/OLD/NEW/[g]``, and ``-n '/WORD/p'``."""
-    options, rest = parted(call.words, valued="e")
-    script = options["e"] if "e" in options else rest.pop(0) if rest else ""
-    try:
-        lines = (await _input(call, rest)).decode(errors="replace").splitlines()
-    except NoFile as problem:
-        return call.fail(f"can't read {problem}", 2)
-    extended = bool({"E", "r"} & options.keys())
-    change = re.fullmatch(r"s(.)(.*)\1(.*)\1(g?)", script)
-    shown = re.fullmatch(r"/(.*)/p", script)
-    if change is not None:
-        new = re.sub(r"(?<!\\)&", r"\\g<0>", change[3])
-        old = _pattern(change[2], extended=extended)
-        lines = [re.sub(old, new, line, count=0 if change[4] else 1) for line in lines]
-    elif shown is not None and "n" in options:
-        lines = [line for line in lines if re.search(_pattern(shown[1], extended=extended), line)]
-    else:
+    """``s``, ``p``, ``d`` and ``q``, each with its addresses."""
+    options, rest = parted(call.words, "e", "nEri")
+    script = options["e"] if "e" in options else rest.pop(0)
+    commands, made = [*_SED.finditer(script)], partial(regex, extended=bool({"E", "r"} & options.keys()))
+    if "".join(one[0] for one in commands) != script:
         raise Unknown(f"sed {script}: not in this lab")
-    call.say("".join(f"{line}\n" for line in lines))
+    lines, said, within, verb = await _lines(call, rest), list[str](), set[int](), ""
+
+    def meets(address: str) -> bool:
+        if address[0] == "/":
+            return re.search(made(address[1:-1]), line) is not None
+        return address in (str(at), "$" * (at == len(lines)))
+
+    for at, read in enumerate(lines, 1):  # noqa: B007
+        line, verb = read, ""
+        for one in commands:
+            inside = one.start() in within
+            chosen = inside or not one["first"] or meets(one["first"])
+            within = within | {one.start()} if chosen and one["last"] else within
+            within -= {one.start()} if inside and meets(one["last"]) else set()
+            if chosen is bool(one["not"]):
+                continue
+            verb = one["verb"]
+            if not verb:
+                new = re.sub(r"\\([^\dnt\\])|&", lambda sign: sign[1] or r"\g<0>", one["new"])
+                call.shell.spend(len(line) * len(new) // 8)
+                line, count = re.subn(made(one["old"]), new, line, count="g" not in one["flags"])
+                verb = "p" if count and "p" in one["flags"] else ""
+            said += [line] * (verb == "p")
+            if verb in ("d", "q"):
+                break
+        said += [line] * ("n" not in options and verb != "d")
+        if verb == "q":
+            break
+    if "i" in options:
+        call.shell.files.write(rest[0], "".join(f"{line}\n" for line in said).encode())
+    else:
+        _say(call, said)
     return 0
 
 
 async def awk(call: Call) -> int:
-    """``{print $1, $2}``, with ``-F`` and a word that lines must have."""
-    options, rest = parted(call.words, valued="F")
-    script = re.fullmatch(r"\s*(?:/(.*)/)?\s*\{\s*print\s*(.*?)\s*;?\s*\}\s*", rest[0] if rest else "")
-    fields = re.findall(r"\$(\d+|NF)", script[2]) if script is not None else []
-    if script is None or re.sub(r"[\s,]|\$(\d+|NF)", "", script[2]):
-        raise Unknown(f"awk {' '.join(rest[:1])}: not in this lab")
-    text = (await _input(call, rest[1:])).decode(errors="replace")
-    for line in text.splitlines():
-        if script[1] and not re.search(script[1], line):
-            continue
-        parts = line.split(options["F"]) if options.get("F") else line.split()
-        values = [line, *parts]
-        wanted = [len(parts) if one == "NF" else int(one) for one in fields]
-        call.say(" ".join(values[n] if n < len(values) else "" for n in wanted) + "\n" if fields else f"{line}\n")
+    options, (text, *paths) = parted(call.words, "Fv", "")
+    given = dict(unescaped(one).partition("=")[::2] for one in options.get("v", "").split("\n"))
+    variables = {"FS": unescaped(options.get("F", " ")), "OFS": " ", "ORS": "\n", **given}
+    machine, parser, code = Machine(variables, call.shell.spend, whole=False), Parser(text), 0
+    rules: dict[str, list[Tree]] = {"BEGIN": [], "": [], "END": []}
+    while parser.next:
+        if not parser.has(";", "\n"):
+            when = parser.has("BEGIN", "END")
+            condition = ("value", 1.0) if parser.next == "{" else parser.expression()
+            rules[when].append(("?", condition, parser.statement() if parser.next == "{" else ("print",), ("block",)))
+    lines, taken = await _lines(call, paths) if rules[""] or rules["END"] else [], 0
+    for part in ([("BEGIN", ""), *(("", line) for line in lines)], [("END", "")]):
+        for at, (when, line) in enumerate(part):
+            if not when:
+                variables["NR"], taken = str(at), taken + len(line) + 1
+                machine.begin_line(line)
+            try:
+                machine.value(("block", *rules[when]))
+            except Left as left:
+                if left.args[0] == "exit":
+                    code, call.shell.watcher.taken = left.args[1], taken
+                    break
+    call.say("".join(machine.printed))
+    return code
+
+
+_JQ = re.compile(
+    "add|all|and|any|as|contains|elif|else|empty|end|endswith|first|from_entries|has|if|index|join|keys|last|length|map"
+    "|max|min|not|null|or|select|sort|sort_by|split|startswith|test|then|to_entries|tonumber|tostring|true|false|unique"
+)
+"""Words of jq that read no file and no variable of this machine, and that come to an end."""
+
+
+async def jq(call: Call) -> int:
+    """By jq's own library, which nothing can interrupt: so only short programs, whose values can't grow much."""
+    words, given = list(call.words), dict[str, object]()
+    while flag := next((word for word in words if word in ("--arg", "--argjson")), ""):
+        _, name, value = (words.pop(at) for at in [words.index(flag)] * 3)
+        given[name] = value if flag == "--arg" else json.loads(value)
+    options, (text, *paths) = parted(words, "", "rceM")
+    code = re.sub(r'"(?:[^"\\]|\\[^(])*"', "", text)
+    named = re.findall(r"(?<![\w.$])[A-Za-z_]\w*\b(?!:)|\$ENV|\$__|\*|\.\.|\b(?:env|input|import|include|def)", code)
+    if not all(map(_JQ.fullmatch, named)) or len(re.findall(r"[+,;]|\\\(| as |join|tostring", code)) > 6:
+        raise Unknown(f"jq {text[:80]}: not in this lab")
+    import jq as library
+
+    try:
+        values = library.compile(text, args=given).input_text((await _input(call, paths)).decode()).all()
+    except ValueError as error:
+        return call.fail(f"error: {error}", 5)
+    form: dict[str, Any] = {"separators": (",", ":")} if "c" in options else {"indent": 2}
+    for one in values:
+        _say(call, [one if "r" in options and isinstance(one, str) else json.dumps(one, ensure_ascii=False, **form)])
+    return 0 if "e" not in options else 4 if not values else int(values[-1] is None or values[-1] is False)
+
+
+def _say(call: Call, lines: Iterable[str]) -> int:
+    call.say("".join(f"{line}\n" for line in lines))
     return 0
 
 
 async def cut(call: Call) -> int:
     """``-c LIST``, or ``-f LIST`` with ``-d``."""
-    options, paths = parted(call.words, valued="cdf")
+    options, paths = parted(call.words, "cdf", "")
     sign = "" if "c" in options else options.get("d", "\t")
     ranges = [one.partition("-") for one in (options.get("c") or options.get("f", "")).split(",")]
     spans = [(int(low or 1), int(high or (1e9 if dash else low))) for low, dash, high in ranges]
@@ -360,32 +433,18 @@ async def cut(call: Call) -> int:
     return 0
 
 
-async def _ends(call: Call, *, first: bool) -> int:
-    words = [f"-n{word[1:]}" if re.fullmatch(r"-\d+", word) else word for word in call.words]
-    options, paths = parted(words, valued="nc")
-    if first and "c" in options and not paths:
-        size = int(options["c"])
-        call.streams.out((await call.streams.read(size))[:size] if size else b"")
-        return 0
-    try:
-        lines = (await _input(call, paths)).splitlines(keepends=True)
-    except NoFile as problem:
-        return call.fail(f"cannot open {problem}")
-    if "c" in options:
-        size, content = int(options["c"]), b"".join(lines)
-        call.streams.out(content[:size] if first else content[-size:] if size else b"")
-        return 0
-    count = int(options.get("n") or 10)
-    call.streams.out(b"".join(lines[:count] if first else lines[-count:] if count else []))
-    return 0
-
-
 async def head(call: Call) -> int:
-    return await _ends(call, first=True)
-
-
-async def tail(call: Call) -> int:
-    return await _ends(call, first=False)
+    """And tail."""
+    options, paths = parted([re.sub(r"^-(\d+)$", r"-n\1", word) for word in call.words], "nc", "q")
+    given, is_head = options.get("c") or options.get("n") or "10", call.name == "head"
+    count = int(given)
+    piped = is_head and "c" in options and not paths
+    content = (await call.streams.read(count) if count else b"") if piped else await _input(call, paths)
+    part = slice(count) if is_head else slice(count - 1 if given[0] == "+" else -abs(count) or len(content), None)
+    call.streams.out(said := content[part] if "c" in options else b"".join(content.splitlines(keepends=True)[part]))
+    if is_head and said != content:
+        call.shell.watcher.taken = len(said)
+    return 0
 
 
 async def wc(call: Call) -> int:
@@ -397,21 +456,54 @@ async def wc(call: Call) -> int:
 
 
 async def sort(call: Call) -> int:
-    options, paths = parted(call.words, valued="k")
-    lines = sorted((await _input(call, paths)).decode(errors="replace").splitlines(), reverse="r" in options)
-    call.say("".join(f"{line}\n" for line in (dict.fromkeys(lines) if "u" in options else lines)))
+    options, paths = parted(call.words, "", "runV")
+    lines = sorted(await _lines(call, paths))
+    if "V" in options:
+        lines.sort(key=lambda line: re.sub(r"\d+", lambda digits: digits[0].zfill(20), line))
+    lines.sort(key=number if "n" in options else lambda _: 0)
+    lines = lines[::-1] if "r" in options else lines
+    return _say(call, dict.fromkeys(lines) if "u" in options else lines)
+
+
+async def uniq(call: Call) -> int:
+    return _say(call, (line for line, _ in groupby(await _lines(call, parted(call.words, "", "")[1]))))
+
+
+async def paste(call: Call) -> int:
+    options, paths = parted(call.words, "d", "s")
+    lines = await _lines(call, paths)
+    return _say(call, [options.get("d", "\t").join(lines)] if "s" in options else lines)
+
+
+async def seq(call: Call) -> int:
+    *more, last = map(int, call.words)
+    first, step = [*more, 1, 1][:2]
+    numbers = range(first, last + (1 if step > 0 else -1), step)
+    call.shell.spend(8 * len(numbers))
+    return _say(call, map(str, numbers))
+
+
+async def tee(call: Call) -> int:
+    (options, paths), files = parted(call.words, "", "a"), call.shell.files
+    call.streams.out(content := await call.streams.read())
+    for path in (path for path in paths if not path.startswith("/dev/")):
+        before = as_bytes(files.read(path)) if "a" in options and files.is_file(path) else b""
+        call.shell.spend(len(content) // 16)
+        files.write(path, before + content)
     return 0
 
 
 async def tr(call: Call) -> int:
-    options, rest = parted(call.words)
-    text = (await call.streams.read()).decode(errors="replace")
-    old = rest[0].encode().decode("unicode_escape") if rest else ""
-    if "d" in options:
-        call.say("".join(sign for sign in text if sign not in old))
-    elif len(rest) == 2:
-        new = rest[1].encode().decode("unicode_escape")
-        call.say(text.translate(str.maketrans(old, (new + new[-1:] * len(old))[: len(old)])))
+    options, rest = parted(call.words, "", "ds")
+    text, every = (await call.streams.read()).decode(errors="replace"), "".join(map(chr, range(128)))
+    spans = r"\[:\w+:\]|[^-]-[^-]"
+    old, new = (
+        re.sub(spans, lambda span: "".join(re.findall(regex(f"[{span[0]}]"), every)), unescaped(one))
+        for one in [*rest, ""][:2]
+    )
+    text = text.translate(str.maketrans(old, new.ljust(len(old), new[-1])[: len(old)]) if new else {})
+    text = text.translate(dict.fromkeys(map(ord, old * ("d" in options))))
+    call.say(re.sub(rf"([{re.escape(new or old)}])\1+", r"\1", text) if "s" in options else text)
     return 0
 
 
@@ -495,27 +587,54 @@ async def base64_(call: Call) -> int:
 
 
 async def echo(call: Call) -> int:
-    newline = call.words[:1] != ["-n"]
-    call.say(" ".join(call.words if newline else call.words[1:]) + "\n" * newline)
+    flags = "".join(given := [*takewhile(re.compile(r"-[neE]+").fullmatch, call.words)])
+    text = " ".join(call.words[len(given) :])
+    call.say((unescaped(text) if "e" in flags else text) + "\n" * ("n" not in flags))
     return 0
 
 
 async def printf(call: Call) -> int:
-    form, values = call.words[0].encode().decode("unicode_escape"), call.words[1:]
-    holes = len(re.findall(r"%[sd]", form))
-    form = re.sub(r"%[sd]", "%s", form)
-    if not holes:
-        call.say(form.replace("%%", "%"))
-    for at in range(0, max(len(values), 1) if holes else 0, max(holes, 1)):
-        call.say(form % tuple([*values[at : at + holes], *[""] * holes][:holes]))
+    name = call.words[1] if call.words[0] == "-v" else ""
+    form, *values = call.words[2 if name else call.words[0] == "--" :]
+    count, text = len(values), formatted(unescaped(form), values)
+    while 0 < len(values) < count:
+        text += formatted(unescaped(form), values)
+        call.shell.spend(0, len(text))
+    call.shell.variables |= {name: text} if name else {}
+    call.say("" if name else text)
     return 0
+
+
+async def read(call: Call) -> int:
+    """And mapfile."""
+    is_line, shell, source = call.name == "read", call.shell, call.streams.read
+    options, names = parted(call.words, "apnt" * is_line, "rst")
+    line, end, rest = (content := await source()).partition(b"\n")
+    text, gaps = line.decode(errors="replace"), shell.variables.get("IFS", " \t\n")
+    if not is_line:
+        lines = content.decode(errors="replace").splitlines(keepends="t" not in options)
+        shell.arrays[[*names, "MAPFILE"][0]] = {str(at): one for at, one in enumerate(lines)}
+        return 0
+    if isinstance(source, Input):
+        source.left = rest
+    blanks, others = "".join(filter(str.isspace, gaps)), re.escape(re.sub(r"\s", "", gaps))
+    between = "|".join([rf"[{blanks}\0]*[{others}\0][{blanks}\0]*", rf"[{blanks}\0]+"])
+    parts = re.split(between, text.strip(blanks), maxsplit=max(0, len(names) - 1)) if text.strip(blanks) else []
+    if "a" in options:
+        shell.arrays[options["a"]] = {str(at): one for at, one in enumerate(parts)}
+    else:
+        parts = parts if names[1:] else [text.strip(blanks)]
+        shell.variables |= zip(names or ["REPLY"], [*parts, *[""] * len(names)], strict=False)
+    return int(not end)
 
 
 async def test(call: Call) -> int:
     words = call.words[:-1] if call.name == "[" else call.words
     try:
         return int(not _holds(call, words))
-    except (KeyError, ValueError):
+    except KeyError:
+        raise Unknown(f"test {' '.join(words)}: not in this lab") from None
+    except ValueError:
         return call.fail(f"{' '.join(words)}: unexpected operator", 2)
 
 
@@ -532,13 +651,13 @@ def _holds(call: Call, words: list[str]) -> bool:
     if len(words) == 2:
         there = files.is_file(words[1]) or files.is_folder(words[1])
         known = {"-n": bool(words[1]), "-z": not words[1], "-d": files.is_folder(words[1]), "-e": there}
-        known |= dict.fromkeys(("-f", "-r", "-s", "-S", "-w"), files.is_file(words[1])) | {"-x": there}
-        return known[words[0]]
+        known |= dict.fromkeys(("-r", "-w", "-x"), there) | dict.fromkeys(("-f", "-S"), files.is_file(words[1]))
+        if words[0] == "-s":
+            return known["-f"] and files.read(words[1]) != b""
+        return words[0] not in ("-t", "-L") and words[0][0] == "-" and known[words[0]]
     left, how, right = words
     if how in ("=", "==", "!="):
         return (left == right) is (how != "!=")
-    if how == "=~":
-        return re.search(right, left) is not None
     order = (int(left) > int(right)) - (int(left) < int(right))
     return order in {"-eq": (0,), "-ne": (-1, 1), "-lt": (-1,), "-gt": (1,), "-le": (-1, 0), "-ge": (0, 1)}[how]
 
@@ -552,17 +671,24 @@ async def false(_call: Call) -> int:
 
 
 async def set_(call: Call) -> int:
-    call.shell.errexit = call.shell.errexit or any(re.fullmatch(r"-\w*e\w*", word) for word in call.words)
+    shell, words = call.shell, list(call.words)
+    while words and re.fullmatch(r"[-+][a-zA-Z]+", words[0]):
+        word = words.pop(0)
+        long = words.pop(0) if "o" in word else ""
+        named = {*word[1:], {"errexit": "e", "nounset": "u", "allexport": "a"}.get(long, long)}
+        shell.options = shell.options | named if word[0] == "-" else shell.options - named
+    if words:
+        shell.parameters = words[words[0] == "--" :]
     return 0
 
 
 async def exit_(call: Call) -> int:
-    raise Ended(int(call.words[0]) if call.words else call.shell.last)
+    """And return."""
+    raise (Ended if call.name == "exit" else Returned)(int(call.words[0]) % 256 if call.words else call.shell.last)
 
 
 async def loop_control(call: Call) -> int:
-    """``break`` and ``continue``, of the innermost loop."""
-    raise LoopControl(call.name)
+    raise LoopControl(call.name, *map(int, call.words[:1]))
 
 
 async def exec_(call: Call) -> int:
@@ -570,13 +696,14 @@ async def exec_(call: Call) -> int:
 
 
 async def command(call: Call) -> int:
-    """``command -v``, ``which`` and ``type``."""
+    """``command``, ``which`` and ``type``."""
     names = parted(call.words)[1]
-    if call.name == "command" and "-v" not in call.words:
-        return await call.shell.call(call.words, call.streams)
-    found = [name for name in names if name in call.shell.programs]
-    call.say("".join(f"/usr/bin/{name}\n" for name in found))
-    return int(len(found) < len(names))
+    if call.name in ("command", "builtin") and call.words[0] != "-v":
+        return await call.shell.call(call.words, call.streams, functions=False)
+    found = [name for name in names if name in call.shell.programs or name in call.shell.functions]
+    if len(found) < len(names) and not call.shell.place and call.shell.frames[-1:] and call.shell.frames[-1].line:
+        raise Unknown(f"whether {names[0]} is installed can't be told")
+    return _say(call, (f"/usr/bin/{name}" for name in found)) or int(len(found) < len(names))
 
 
 async def cd(call: Call) -> int:
@@ -593,67 +720,89 @@ async def pwd(call: Call) -> int:
 
 
 async def xargs(call: Call) -> int:
-    words, read = call.words[call.words[:1] == ["-r"] :], (await call.streams.read()).decode().split()
-    if not words or words[0].startswith("-"):
-        raise Unknown(f"xargs {' '.join(call.words)}: not in this lab (xargs [-r] COMMAND is)")
-    return await call.shell.call([*words, *read], call.streams) if read or words == call.words else 0
+    words = list(call.words)
+    at = next((at for at, word in enumerate(words) if word[0] != "-" and words[at - 1 : at] not in _VALUED), len(words))
+    options, words = parted(words[:at], "InL", "rt")[0], words[at:] or ["echo"]
+    text, count = (await call.streams.read()).decode(), int(options.get("n") or options.get("L") or 0)
+    items = [line.strip() for line in text.splitlines() if line.strip()] if "I" in options else shlex.split(text)
+    if "I" in options:
+        commands = [[word.replace(options["I"], item) for word in words] for item in items]
+    else:
+        commands = [words + items[at : at + (count or len(items))] for at in range(0, len(items), count or 1 << 30)]
+        commands = commands or [words] * ("r" not in options)
+    codes = [await call.shell.call(one, replace(call.streams, read=Input()), functions=False) for one in commands]
+    return 123 * any(codes)
+
+
+_VALUED = (["-I"], ["-n"], ["-L"])
 
 
 async def sudo(call: Call) -> int:
-    """Everybody is root here."""
-    words = call.words
-    while words and words[0].startswith("-"):
-        words = words[2 if words[0] in ("-u", "-g") else 1 :]
-    return await call.shell.call(words, call.streams) if words else 1
+    """And others that only run the command behind them: everybody is root here, and alone."""
+    words, inner = call.words, call.shell.sub()
+    valued = ("-u", "-g", "-w", "-E") if call.name == "flock" else ("-u", "-g") if call.name == "sudo" else ("-n",)
+    while words and (words[0].startswith("-") or "=" in words[0]):
+        inner.variables |= [words[0].partition("=")[::2]] * (words[0][0] != "-")
+        words = words[2 if words[0] in valued else 1 :]
+    words = words[call.name == "flock" :]
+    if not words:
+        exported = (name for name in inner.variables if call.name == "env" and name not in inner.private)
+        return _say(call, (f"{name}={inner.variables[name]}" for name in exported))
+    return await inner.call(["sh", *words] if words[0] == "-c" else words, call.streams, functions=False)
 
 
 async def trap(call: Call) -> int:
-    if len(call.words) > 1 and "EXIT" in call.words[1:]:
-        call.shell.at_end = "" if call.words[0] == "-" else call.words[0]
-    return 0
-
-
-async def env(call: Call) -> int:
-    call.say("".join(f"{name}={value}\n" for name, value in call.shell.variables.items()))
+    text, *signals = call.words
+    call.shell.traps = {**call.shell.traps, **{{"0": "EXIT"}.get(one, one): text.strip("-") for one in signals}}
     return 0
 
 
 async def shift(call: Call) -> int:
-    del call.shell.parameters[: int(call.words[0]) if call.words else 1]
-    return 0
+    count, before = int(call.words[0]) if call.words else 1, call.shell.parameters
+    call.shell.parameters = before[count * (count <= len(before)) :]
+    return int(count > len(before))
 
 
 async def basename(call: Call) -> int:
-    call.say(f"{getattr(posixpath, call.name)(call.words[0])}\n")
-    return 0
+    """And dirname, realpath and readlink -f."""
+    path, *end = parted(call.words)[1]
+    if call.name == "basename":
+        return _say(call, [posixpath.basename(path.rstrip("/")).removesuffix("".join(end))])
+    return _say(call, [posixpath.dirname(path) or "." if call.name == "dirname" else call.shell.files.whole(path)])
+
+
+async def source(call: Call) -> int:
+    """And eval."""
+    if call.name == "eval":
+        return await call.shell.include(" ".join(call.words), call.streams)
+    text = (await _input(call, call.words[:1])).decode(errors="replace")
+    try:
+        return await call.shell.include(text, call.streams, (call.shell.files.whole(call.words[0]), 1))
+    except Returned as returned:
+        return returned.code
 
 
 async def inner_shell(call: Call) -> int:
     """``sh -c TEXT [NAME [WORDS]]``, ``sh FILE``, or a script that is piped in."""
-    words = list(call.words)
-    errexit = False
-    while words and re.fullmatch(r"-[a-z]+", words[0]) and "c" not in words[0]:
-        errexit |= "e" in words.pop(0)
-    if words and words[0].startswith("-") and "c" in words[0]:
-        errexit |= "e" in words[0]
-        text, name, rest = words[1], words[2] if len(words) > 2 else call.name, words[3:]
-    elif words:
+    words, flags, origin, outer = list(call.words), "", ("", 0), call.shell
+    while words and re.fullmatch(r"-[a-z]+|--|pipefail", words[0]) and "c" not in flags:
+        flags += words.pop(0).replace("pipefail", "P")
+    if "c" in flags:
+        text, name, rest = words[0], words[1] if len(words) > 1 else call.name, words[2:]
+    elif words and "s" not in flags:
         try:
-            text, name, rest = as_bytes(call.shell.files.read(words[0])).decode(errors="replace"), words[0], words[1:]
+            text, name, rest = as_bytes(outer.files.read(words[0])).decode(errors="replace"), words[0], words[1:]
         except NoFile as problem:
-            return call.fail(f"{words[0]}: {problem}", 127)
+            raise Unknown(f"{words[0]}: {problem}") from None
+        origin = outer.files.whole(name), 1
     else:
-        text, name, rest = (await call.streams.read()).decode(errors="replace"), call.name, []
-    inner = replace(
-        call.shell,
-        variables=dict(call.shell.variables),
-        functions={},
-        parameters=rest,
-        name=name,
-        errexit=errexit,
-        at_end="",
-    )
-    return await inner.run(text, call.streams)
+        text, name, rest = (await call.streams.read()).decode(errors="replace"), call.name, words
+    variables = {name: value for name, value in outer.variables.items() if name not in outer.private}
+    inner = Shell(outer.programs, copy(outer.files), variables, outer.note, rest, name=name, watcher=outer.watcher)
+    inner.options = frozenset({"pipefail" if flag == "P" else flag for flag in flags})
+    inner.place, inner.frames, inner.loops, inner.captured = outer.place, outer.frames, outer.loops, outer.captured
+    inner.is_sub = outer.is_sub or not origin[1]
+    return await inner.run(text, call.streams, origin)
 
 
 def usual(sleep: Sleep, host: str, date: Callable[[], str]) -> dict[str, Program]:
@@ -673,32 +822,37 @@ def usual(sleep: Sleep, host: str, date: Callable[[], str]) -> dict[str, Program
 
     async def now(call: Call) -> int:
         moment = datetime.fromisoformat(date().replace("Z", "+00:00"))
+        if re.search(r"(?:^| )--?[drfs]", " ".join(call.words)):
+            raise Unknown(f"date {' '.join(call.words)}: not in this lab")
         form = next((word[1:] for word in call.words if word.startswith("+")), "%a %b %e %H:%M:%S UTC %Y")
         form = form.replace("%s", str(int(moment.timestamp()))).replace("%N", "000000000")
         call.say(f"{moment.strftime(form)}\n")
         return 0
 
     async def whoami(call: Call) -> int:
-        call.say("root\n")
+        call.say("0\n" if call.words == ["-u"] else "root\n")
         return 0
 
     own = {name.rstrip("_"): program for name, program in _NAMED.items()}
-    return own | {"date": now, "hostname": hostname, "sleep": wait, "whoami": whoami}
+    return own | {"date": now, "hostname": hostname, "sleep": wait, "whoami": whoami, "id": whoami}
 
 
 _NAMED: Mapping[str, Program] = {
-    **{one.__name__: one for one in (ls, cat, rm, mv, cp, ln, mkdir, touch, stat, mktemp, find, tar)},
-    **{one.__name__: one for one in (df, du, gunzip)},
-    **{one.__name__: one for one in (grep, sed, awk, cut, head, tail, wc, sort, tr, echo, printf, base64_)},
-    **{one.__name__: one for one in (test, true, false, set_, exit_, exec_, command, cd, pwd, trap, env, shift, sudo)},
+    **{one.__name__: one for one in (ls, cat, rm, mv, cp, ln, mkdir, touch, stat, mktemp, find, tar, df, du, gunzip)},
+    **{one.__name__: one for one in (sed, awk, jq, cut, wc, sort, uniq, paste, seq, tee, tr, echo, printf, base64_)},
+    **{one.__name__: one for one in (false, set_, exec_, cd, pwd, trap, shift, xargs)},
     **dict.fromkeys(("sh", "bash", "dash"), inner_shell),
-    **dict.fromkeys(("which", "type"), command),
-    "nohup": sudo,
-    "xargs": xargs,
+    **dict.fromkeys(("grep", "egrep", "fgrep"), grep),
+    **dict.fromkeys(("head", "tail"), head),
+    **dict.fromkeys(("read", "mapfile", "readarray"), read),
+    **dict.fromkeys(("source", ".", "eval"), source),
+    **dict.fromkeys(("exit", "return"), exit_),
+    **dict.fromkeys(("command", "builtin", "which", "type"), command),
+    **dict.fromkeys(("sudo", "nohup", "env", "time", "nice", "flock"), sudo),
     **dict.fromkeys(("break", "continue"), loop_control),
     **dict.fromkeys(("sha256sum", "md5sum"), checksum),
-    **dict.fromkeys(("sync", ":", "export", "unset", "chown", "chmod"), true),
-    **dict.fromkeys(("basename", "dirname"), basename),
-    "[": test,
+    **dict.fromkeys(("true", "sync", ":", "chown", "chmod", "logger", "umask", "clear"), true),
+    **dict.fromkeys(("basename", "dirname", "realpath", "readlink"), basename),
+    **dict.fromkeys(("test", "["), test),
     "gzip": zipped,
 }

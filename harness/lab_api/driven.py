@@ -7,11 +7,10 @@ import heapq
 import math
 import mmap
 import struct
-import time
 from collections.abc import Callable
 from pathlib import Path
 
-from harness.console.times import STEP, Times
+from harness.console.times import STEP, PlayedTimes, Times
 from harness.executors.sim.executor import SimulatedExecutor
 
 LOOK = 0.003
@@ -30,15 +29,6 @@ SETTLES_WITHIN = 3.0
 LOOKS = 3
 """Looks in a row that must find the script waiting before cluster time goes on."""
 
-REQUEST = 0.05
-"""Cluster seconds that each request takes."""
-
-OFTEN = 20
-"""From twice as many calls of the same command on each takes longer: nothing else would end a loop without a sleep."""
-
-DAY = 86400.0
-"""A run begins at midnight (UTC): its dates are of today, and the same all day."""
-
 LEAP = 30.0
 """Cluster seconds that pass at once where nobody watches."""
 
@@ -49,15 +39,14 @@ OWN = 0.3
 """Seconds after which a script that waits for nobody we know is taken to sleep in a way of its own."""
 
 
-class DrivenTimes(Times):
+class DrivenTimes(PlayedTimes):
     """``rests`` says whether the script waits: None if not, and the same number as long as it does. ``connected`` says
     whether a client is there, ``watched`` whether one wants to see every change; ``version`` changes when something
     has."""
 
     def __init__(self, cluster: SimulatedExecutor, *, in_turn: bool = False) -> None:
         """``in_turn``: of requests that come at once, one is answered after the other, always in the same order."""
-        began, today = cluster.kube.now(), time.time() // DAY * DAY
-        super().__init__(cluster, 1.0, lambda: today + cluster.kube.now() - began)
+        super().__init__(cluster)
         self.rests: Callable[[], int | None] = lambda: None
         self.connected: Callable[[], bool] = lambda: False
         self.watched: Callable[[], bool] = lambda: False
@@ -82,12 +71,9 @@ class DrivenTimes(Times):
         write()
         self.passed.append(write)
 
-    def advance(self) -> None:
-        """Nothing: time does not pass by itself."""
-
     def begin_request(self) -> None:
         self._requests += 1
-        self._pass(REQUEST * max(1, self.repeated // OFTEN) ** 2)
+        super().begin_request()
 
     async def turn(self, what: str, *, takes_time: bool = True) -> None:
         if self.in_turn:
@@ -114,6 +100,8 @@ class DrivenTimes(Times):
             await done
         finally:
             self._lookers.remove(looker)
+
+    within = Times.within
 
     async def go(self) -> None:
         looks, before, loop = 0, (-1, 0), asyncio.get_running_loop()

@@ -30,7 +30,8 @@ def python() -> str:
 
 def own(name: str) -> str:
     """A file that a lab puts into such a folder."""
-    return resources.files("harness.lab_api").joinpath("inside", name).read_text(encoding="utf-8")
+    room, folder = ("console", "programs") if name in ("helm", PLUGIN) else ("lab_api", "inside")
+    return resources.files(f"harness.{room}").joinpath(folder, name).read_text(encoding="utf-8")
 
 
 def launcher(function: str, place: str) -> str:

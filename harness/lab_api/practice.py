@@ -8,12 +8,11 @@ from contextlib import suppress
 from dataclasses import dataclass, replace
 from typing import Any
 
-from fake_kube.kube_ovn import beside
-from fake_kube.profile import kube_ovn_profile
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Workload, health
 from harness.cluster.client_history import History
 from harness.cluster.faults import Fault, FaultKind, FaultPlan, TimedFault
 from harness.cluster.recording import Kind, Recording
+from harness.console.backends import prepare as prepare  # noqa: PLC0414
 from harness.console.cluster import LabCluster
 from harness.console.times import Times
 from harness.errors import BadInput, WaitTimeout
@@ -29,15 +28,6 @@ from harness.report.wording import margins
 from harness.runner.recorder import Recorder
 from harness.runner.session import JudgedSession
 from harness.tape import Tape
-
-AGE = 3600.0
-"""Cluster seconds that the cluster has run when somebody comes."""
-
-CONTROL_PLANE = ("node-role.kubernetes.io/control-plane", "node-role.kubernetes.io/master")
-"""Labels of its nodes; Kubernetes before 1.20 and after 1.23 has only one of them (kubeadm)."""
-
-STARTS = 60.0
-"""Cluster seconds in which their pods have to be Ready."""
 
 LOOK = 2.0
 """Cluster seconds between two looks at the cluster."""
@@ -62,23 +52,6 @@ SURPRISES = (
 """What may happen on a game day. It lasts until somebody ends it."""
 
 NO_PLAN = Plan("practice", "practice", None, None, ())
-
-
-def prepare(cluster: LabCluster, age: float = AGE) -> None:
-    """Add what else Kube-OVN installs, and the labels of the control plane: the members are on its nodes. A simulated
-    cluster then runs for ``age`` cluster seconds; a real one would take as long."""
-    spec, store = cluster.spec, cluster.kube.store
-    with cluster.guard():
-        for item in beside(kube_ovn_profile(spec.versions.kube_ovn), spec.label):
-            store.create(item["kind"], cluster.kube.namespace, item)
-        for node in spec.node_names()[: spec.members]:
-            if cluster.kube.nodes.get(node) is not None:
-                store.patch("Node", "", node, {"metadata": {"labels": dict.fromkeys(CONTROL_PLANE, "")}})
-    if isinstance(cluster, SimulatedExecutor):
-        cluster.sleep(age)
-        cluster.count_from_now()
-    else:
-        cluster.wait(lambda: all(pod.ready for pod in cluster.view().pods), STARTS, "its pods to be Ready")
 
 
 @dataclass(frozen=True, slots=True)

@@ -20,6 +20,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass, field
 from pathlib import Path
 
+from harness.console.prompt import MADE
 from harness.errors import BadInput
 from harness.lab_api.folders import KUBECONFIG, MODULE, PLUGIN, install, launcher, own, python
 
@@ -34,9 +35,6 @@ SHOWN = (
     *("/etc/nsswitch.conf", "/etc/passwd", "/etc/ssl/certs", "/etc/ssl/openssl.cnf"),
 )
 """What programs need of /etc; the rest of it may hold secrets."""
-
-MADE = ("/var/tmp", "/var/log", "/var/lock", "/var/run", "/var/backups", "/run/lock")
-"""Empty directories that scripts expect on any machine."""
 
 OUTSIDE = (
     *("aws", "az", "crictl", "ctr", "curl", "docker", "etcdctl", "gcloud", "govc", "halt", "ipmitool", "iptables"),
@@ -89,7 +87,14 @@ def _walls() -> list[str]:
         found += ["--ro-bind-try", path, path]
     for path in ("/root", "/tmp", "/var", "/run", "/script"):
         found += ["--size", str(MEMORY), "--tmpfs", path]
-    return [*found, "--proc", "/proc", "--dev", "/dev", *(word for path in MADE for word in ("--dir", path))]
+    return [
+        *found,
+        "--proc",
+        "/proc",
+        "--dev",
+        "/dev",
+        *(word for path in MADE for word in ("--dir", path)),
+    ]
 
 
 @dataclass(frozen=True, slots=True)

@@ -11,7 +11,6 @@ import shlex
 import socket
 import ssl
 import threading
-from collections import Counter
 from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine
 from contextlib import asynccontextmanager, closing, suppress
 from dataclasses import replace
@@ -27,8 +26,9 @@ from fake_kube import answers, resources
 from fake_kube.answers import Refusal
 from harness.console import schemas
 from harness.console.backends import times_of
+from harness.console.changes import Changes
 from harness.console.cluster import LabCluster
-from harness.console.containers import SHELLS_OF_NODES, Called, Containers, NotRunning
+from harness.console.containers import SHELLS_OF_NODES, Containers, NotRunning
 from harness.console.objects import Objects
 from harness.console.quick.kubectl import Answer, Hooks, QuickKubectl
 from harness.console.quick.words import Unsure
@@ -57,28 +57,20 @@ write from its cache a few milliseconds later, and never starts if it is not the
 SHELLS = (["sh"], ["bash"], ["/bin/sh"], ["/bin/bash"])
 
 
-class ApiServer:
+class ApiServer(Changes):
     """Serves ``cluster`` until it is closed; nobody else may touch the cluster but through :meth:`do`."""
 
     def __init__(self, cluster: LabCluster, speed: float = 1.0, times: Times | None = None) -> None:
         """``times``: how cluster time passes, if not ``speed`` times as fast as ours."""
-        self.cluster = cluster
+        super().__init__(cluster, times or times_of(cluster, speed))
         self.access = Access(cluster.kube.store, NAME)
         self.token = self.access.token
         """It has all rights."""
         self._restricted = False
-        self.asked: list[Asked] = []
         self.port = 0
-        self.call: Called = "", (), ()
-        """What a script in a sandbox has called last, and the lines from which."""
-        self.calls: dict[Called, None] = {}
-        """All that it has called."""
         self.own: dict[str, Callable[[Any], Any]] = {}
         """Questions that are no Kubernetes: below /lab, by name."""
         self._authority = trustme.CA()
-        self.times = times or times_of(cluster, speed)
-        self.before_change: Callable[[Asked], None] = lambda _asked: None
-        self.after_change: Callable[[Asked], None] = lambda _asked: None
         with cluster.guard():
             self.objects = Objects(cluster, self.times, self._authority.cert_pem.bytes().decode())
             """All that it has; only to be looked at between two requests."""
@@ -86,13 +78,12 @@ class ApiServer:
         self.unknown = self._containers.unknown
         """What somebody asked for and this lab does not have."""
         self._requests = Requests(self.objects)
-        hooks = Hooks(self.note, self._call_after_change)
+        hooks = Hooks(self.note, self.done)
         self._kubectl = QuickKubectl(cluster, self.objects, self._containers, hooks)
         self._secure = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
         self._authority.issue_cert(HOST, "localhost").configure_cert(self._secure)
         self._runner: web.AppRunner | None = None
         self._programs: asyncio.Server | None = None
-        self._called = Counter[str]()
         self._loop = guarded_loop(cluster.guard)
         self._stopping = asyncio.Event()
         self._ready = threading.Event()
@@ -158,7 +149,7 @@ class ApiServer:
             if word in ("kubectl", "call", "lacking"):
                 typed = [(await reader.readuntil(b"\0"))[:-1].decode() for _ in range(int(number))]
                 if lines != ["ko"]:  # not by the plugin
-                    self._remember(["kubectl", *typed] if word == "kubectl" else typed, lines)
+                    self.remember(["kubectl", *typed] if word == "kubectl" else typed, lines)
             if word == "lacking":
                 self._containers.note(f"{shlex.join(typed)}: not in this lab")
             if word == "kubectl":
@@ -176,30 +167,12 @@ class ApiServer:
                 await writer.drain()
             done.cancel()
 
-    def _remember(self, typed: list[str], told: list[str]) -> None:
-        """``told``: numbers of lines, then the names of their files."""
-        text = shlex.join(typed)
-        if SHELLS_OF_NODES in typed:  # by the program ssh
-            node, *words = [one for one in typed[typed.index(SHELLS_OF_NODES) + 1 :] if one not in ("-i", "--")] or [""]
-            text = " ".join(
-                words if words[:1] == ["helm"] else ["ssh", node, *words[2 * (words[:2] == ["sh", "-c"]) :]]
-            )
-        lines = tuple(int(one) for one in told if one.isdecimal())
-        self.call = (text, lines, tuple(told[len(lines) :])) if told else (text, *self.call[1:])
-        self.calls[self.call] = None
-        self.times.repeated = self._called[text]
-        self._called[text] += 1
-
     async def _heard(self) -> bytes:
         return f"{self.times.now():.3f}\n".encode()
 
     async def _alarm(self, seconds: float, *, limit: bool) -> bytes:
         await self.times.sleep(seconds, limit=limit)
         return b"!"
-
-    def _call_after_change(self, asked: Asked) -> None:
-        """Call ``after_change``, which may be set at any time."""
-        self.after_change(asked)
 
     async def _typed(self, words: list[str]) -> bytes:
         """A line with the exit code and the lengths of output, errors and later output, and these; "real" for what is
@@ -451,16 +424,6 @@ class ApiServer:
         if asked.number:
             request[_ASKED] = asked
 
-    def note(self, what: str, by: str) -> Asked:
-        """Remember what is asked, and call ``before_change`` if it is a change: faults may be injected there."""
-        looks = _LOOKS.search(what) is not None
-        number = 0 if looks else 1 + max((one.number for one in self.asked), default=0)
-        asked = Asked(self.cluster.now(), what, by, number, *self.call)
-        self.asked.append(asked)
-        if number:
-            self.before_change(asked)
-        return asked
-
     # -- answers that take their time ---------------------------------------------------------------------------------
 
     async def _watch(self, request: web.Request, about: Target, wanted: Wanted) -> web.StreamResponse:
@@ -548,11 +511,6 @@ class ApiServer:
 
 _ASKED = web.RequestKey[Asked | None]("asked", Asked)
 _USER = web.RequestKey[User]("user", User)
-_LOOKS = re.compile(
-    r"^exec in \S+ (?!.*cluster/(kick|leave|change))"
-    r"(.*cluster/(status|cid|sid)|.*get-db-storage-status|(ls|cat|test|\[|ovsdb-server) )",
-    re.DOTALL,
-)
 
 
 async def _body(request: web.Request) -> Any:

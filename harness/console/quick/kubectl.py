@@ -7,12 +7,10 @@ asked.
 
 from __future__ import annotations
 
-import asyncio
 import json
 import math
 import re
 from collections.abc import Awaitable, Callable, Mapping, Sequence
-from dataclasses import replace
 from typing import Any, NamedTuple
 
 from fake_kube import resources
@@ -33,6 +31,7 @@ PATCHES = {"json": "application/json-patch+json", "merge": MERGE, "strategic": S
 _VALUE = re.compile(r"([A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?)?")
 _SECONDS = re.compile(r"(\d+)(s|m|h)")
 _CONDITION = re.compile(r"delete|condition=(?P<name>\w+)(=(?P<value>\w+))?")
+_NONE = "No resources found\n"
 LONG = 86400.0
 """Cluster seconds after which nobody waits any more who has given no limit."""
 
@@ -54,9 +53,13 @@ class Hooks(NamedTuple):
 
 
 class QuickKubectl:
-    """Called by the thread that serves the API."""
+    """Called by the thread that serves the API. ``alone``: there is no real kubectl to ask, so it also does what it
+    only knows the effect of, and raises the API server's Refusal."""
 
-    def __init__(self, cluster: LabCluster, objects: Objects, containers: Containers, hooks: Hooks) -> None:
+    def __init__(
+        self, cluster: LabCluster, objects: Objects, containers: Containers, hooks: Hooks, *, alone: bool = False
+    ) -> None:
+        self._alone = alone
         self._cluster = cluster
         self._objects = objects
         self._requests = Requests(objects)
@@ -66,6 +69,7 @@ class QuickKubectl:
             "annotate": self._annotate,
             "cordon": self._cordon,
             "delete": self._delete,
+            "drain": self._drain,
             "exec": self._exec,
             "get": self._get,
             "ko": self._ko,
@@ -85,6 +89,11 @@ class QuickKubectl:
         if verb is None or (words.behind and words.names[0] != "exec"):
             raise Unsure
         return await verb(words)
+
+    def _doubt(self, doubtful: object = True) -> None:
+        """Leave it to the real kubectl, if there is one."""
+        if doubtful and not self._alone:
+            raise Unsure
 
     # -- looking ----------------------------------------------------------------------------------------------------
 
@@ -109,6 +118,8 @@ class QuickKubectl:
         items = [self._one(target)] if name else self._listed(target, chosen)
         if form == "name":
             return _said("".join(f"{printed.full_name(resource, one['metadata']['name'])}\n" for one in items))
+        if self._alone and not items and re.match(r"jsonpath=\{\.items\[0", form):
+            return Answer(1, err=b"error: array index out of bounds: index 0, length 0\n")
         return _said(printed.written(form, items, single=bool(name)))
 
     def _begin(self, resource: resources.Resource, requests: int = 1) -> None:
@@ -121,7 +132,16 @@ class QuickKubectl:
         try:
             return self._objects.get(target.resource, target.namespace, target.name)
         except Refusal:
-            raise Unsure from None
+            self._doubt()
+            raise
+
+    def pod(self, namespace: str, name: str) -> dict[str, Any]:
+        """The pod that ``kubectl exec NAME`` means. Raises Refusal."""
+        self._begin(resources.PODS, 2)
+        kind, _, name = name.rpartition("/")
+        target = Target(resources.PODS, namespace, "", "")
+        pods = self._listed(target, {"labelSelector": f"app={name}"}) if kind.startswith("deploy") else []
+        return pods[0] if pods else self._one(target._replace(name=name))
 
     def _listed(self, target: Target, chosen: Mapping[str, str]) -> list[dict[str, Any]]:
         wanted = _wanted(chosen)
@@ -147,8 +167,9 @@ class QuickKubectl:
             else:
                 pod = self._one(Target(resources.PODS, words.namespace, name, ""))
                 shell = self._containers.inside(pod, words.options.get("container", ""))
-        except (NotRunning, Refusal):
-            raise Unsure from None
+        except (NotRunning, Refusal) as problem:
+            self._doubt()
+            return Answer(1, err=f"{problem}\n".encode())
         if words.behind[0].rpartition("/")[2] not in shell.programs:
             raise Unsure
         asked = self._hooks.before(f"exec in {name}: {' '.join(words.behind)}", "kubectl exec")
@@ -173,10 +194,11 @@ class QuickKubectl:
         own += [["ovsdb-server/get-db-storage-status"]] * verb.endswith("status")
         self._begin(resources.PODS)
         chosen = {"labelSelector": f"ovn-{short}-leader=true"}
-        pods = self._listed(Target(resources.PODS, "kube-system", "", ""), chosen)
-        if not pods or not own:
-            raise Unsure
-        options = {"namespace": "kube-system", "container": "ovn-central"}
+        pods = self._listed(Target(resources.PODS, self._cluster.spec.namespace, "", ""), chosen)
+        self._doubt(not pods or not own)
+        if not pods:
+            return Answer(1, f"{short} leader not exists\n".encode())
+        options = {"namespace": self._cluster.spec.namespace, "container": "ovn-central"}
         said = list[Answer]()
         for command, *more in own:
             behind = ["ovn-appctl", "-t", f"/var/run/ovn/ovn{short}_db.ctl", command, database.schema, *more]
@@ -217,8 +239,7 @@ class QuickKubectl:
         target, changes = self._target(words.names[1:], words.namespace)
         patch = self._pairs(target, "labels", changes, overwrite="overwrite" in words.options)
         removes = [value is None for value in patch.values()]
-        if any(removes) and (not all(removes) or words.options):
-            raise Unsure
+        self._doubt(any(removes) and (not all(removes) or words.options))
         if not all(_VALUE.fullmatch(value or "") for value in patch.values()):
             raise Unsure
         done = "unlabeled" if any(removes) else "labeled"
@@ -240,7 +261,8 @@ class QuickKubectl:
             known = before.get(key)
             if not re.fullmatch(r"([a-z0-9.-]+/)?[A-Za-z0-9][A-Za-z0-9_.-]*", key) or (not equals and key == change):
                 raise Unsure
-            if (known == value if equals else known is None) or (equals and known is not None and not overwrite):
+            self._doubt(known == value if equals else known is None)
+            if equals and known not in (None, value) and not overwrite:
                 raise Unsure
             found[key] = value if equals else None
         if not found:
@@ -254,9 +276,21 @@ class QuickKubectl:
             raise Unsure
         target, _ = self._target(["node", *names], "")
         if bool(self._one(target)["spec"].get("unschedulable")) is (verb == "cordon"):
-            raise Unsure
+            self._doubt()
+            return _said(f"node/{target.name} already {verb}ed\n")
         patch = {"spec": {"unschedulable": True if verb == "cordon" else None}}
         return self._changed(target, verb, patch, STRATEGIC, f"{verb}ed")
+
+    async def _drain(self, words: Words) -> Answer:
+        """kubectl, pkg/drain: the pods of DaemonSets stay."""
+        self._doubt()
+        words.only("ignore-daemonsets", "delete-emptydir-data", "force", "timeout", "grace-period")
+        if "ignore-daemonsets" not in words.options:
+            raise Unsure
+        await self._cordon(Words(["cordon", *words.names[1:]], {}))
+        pods = self._listed(Target(resources.PODS, "", "", ""), {"fieldSelector": f"spec.nodeName={words.names[1]}"})
+        own = (pod["metadata"] for pod in pods if "DaemonSet" not in str(pod["metadata"].get("ownerReferences")))
+        return await self._deleted([Target(resources.PODS, one["namespace"], one["name"], "") for one in own], words)
 
     async def _scale(self, words: Words) -> Answer:
         words.only("replicas")
@@ -279,8 +313,9 @@ class QuickKubectl:
         new = dict(change.partition("=")[::2] for change in changes)
         if others or any("=" not in change for change in changes):
             raise Unsure
-        if any(before.get(name) in (None, value) for name, value in new.items()):
-            raise Unsure
+        self._doubt(any(before.get(name) in (None, value) for name, value in new.items()))
+        if new.items() <= before.items():
+            return _said("")
         env = [{"name": name, "value": value} for name, value in new.items()]
         patch = {"spec": {"template": {"spec": {"containers": [{"name": container["name"], "env": env}]}}}}
         return self._changed(target, "set env", patch, STRATEGIC, "env updated")
@@ -301,46 +336,55 @@ class QuickKubectl:
         return answer._replace(out=answer.out.replace(b" patched", b" patched (no change)")) if same else answer
 
     async def _delete(self, words: Words) -> Answer:
-        """Pods, by name or label."""
-        words.only("selector", "wait")
-        targets, said = self._targets(words), list[str]()
-        waits = words.options.get("wait", "true")
-        if targets[0].resource is not resources.PODS or waits not in ("true", "false"):
+        """Pods, by name or label, and nodes."""
+        words.only("selector", "wait", "field-selector", "timeout")
+        targets = self._targets(words)
+        self._doubt(
+            words.options.keys() & {"field-selector", "timeout"}
+            or not targets
+            or targets[0].resource is not resources.PODS
+        )
+        if any(one.resource not in (resources.PODS, resources.NODES) for one in targets):
+            raise Unsure
+        return await self._deleted(targets, words)
+
+    async def _deleted(self, targets: Sequence[Target], words: Words) -> Answer:
+        waits, seconds = words.options.get("wait", "true"), _seconds(words.options.get("timeout", "0s"))
+        if waits not in ("true", "false") or seconds is None:
             raise Unsure
         for target in targets:
-            path = f"/api/v1/namespaces/{target.namespace}/pods/{target.name}"
-            asked = self._hooks.before(f"DELETE {path}", "kubectl delete")
+            path = f"/api/v1{target.namespace and f'/namespaces/{target.namespace}'}/{target.resource.name}"
+            asked = self._hooks.before(f"DELETE {path}/{target.name}", f"kubectl {words.names[0]}")
             self._requests.delete(target, None, _wanted({}))
             self._hooks.after(asked)
-            said.append(f'pod "{target.name}" deleted\n')
         for target in targets if waits == "true" else ():
-            await self._becomes(target, LONG, lambda item: item is None)
-        return _said("".join(said))
+            if not await self._becomes(target, seconds or LONG, lambda item: item is None):
+                return Answer(1, err=b"error: timed out waiting for the condition\n")
+        return _said("".join(f'{one.resource.kind.lower()} "{one.name}" deleted\n' for one in targets) or _NONE)
 
     # -- waiting ----------------------------------------------------------------------------------------------------
 
     def _targets(self, words: Words) -> list[Target]:
         """``KIND NAME...``, ``KIND/NAME``, or ``KIND`` with a label; each of them is there."""
         resource, name, more = about(words.names[1:])
-        selector = words.options.get("selector", "")
-        names = [name, *more] if name else []
-        if bool(names) is bool(selector) or any("/" in one for one in names):
+        chosen = {"labelSelector": words.options.get("selector", "")}
+        chosen |= {"fieldSelector": words.options.get("field-selector", "")}
+        names = [one.removeprefix(words.names[1].removesuffix(name)) for one in (name, *more)] if name else []
+        names = names if "/" in words.names[1] else [name, *more][: len(names)]
+        if bool(names) is any(chosen.values()) or any("/" in one for one in names):
             raise Unsure
         self._begin(resource, 2)
         namespace = words.namespace if resource.namespaced else ""
-        if selector:
-            chosen = self._listed(Target(resource, namespace, "", ""), {"labelSelector": selector})
-            names = [one["metadata"]["name"] for one in chosen]
+        names = names or [one["metadata"]["name"] for one in self._listed(Target(resource, namespace, "", ""), chosen)]
         targets = [Target(resource, namespace, one, "") for one in names]
         for target in targets:
             self._one(target)
-        if not targets:
-            raise Unsure
+        self._doubt(not targets or (more and "/" in words.names[1]))
         return targets
 
     async def _wait(self, words: Words) -> Answer:
         """For a condition, or for the end of objects (kubectl, pkg/cmd/wait)."""
-        words.only("for", "selector", "timeout")
+        words.only("for", "selector", "field-selector", "timeout")
         wanted = _CONDITION.fullmatch(words.options.get("for", ""))
         ends = self._objects.times.now() + (_seconds(words.options.get("timeout", "30s")) or math.nan)
         if wanted is None or math.isnan(ends):
@@ -363,17 +407,25 @@ class QuickKubectl:
                 error = f"error: timed out waiting for the condition on {name}\n"
                 return Answer(1, "".join(said).encode(), error.encode())
             said.append(f"{printed.full_name(target.resource, target.name)} condition met\n")
-        return _said("".join(said))
+        return _said("".join(said)) if said else Answer(int(bool(wanted["name"])), err=_NONE.encode())
 
     async def _rollout(self, words: Words) -> Answer:
         """``rollout status``: a line for each change of the workload."""
         words.only("timeout")
         seconds = _seconds(words.options.get("timeout", "0s"))
-        if words.names[1:2] != ["status"] or seconds is None:
+        verb = "".join(words.names[1:2])
+        self._doubt(verb != "status")
+        if verb not in ("status", "restart", "pause", "resume") or seconds is None:
             raise Unsure
-        (target, *others) = self._targets(replace(words, names=words.names[1:]))
-        if target.resource not in (resources.DEPLOYMENTS, resources.DAEMONSETS) or others:
+        target, more = self._target(words.names[2:], words.namespace)
+        if target.resource not in (resources.DEPLOYMENTS, resources.DAEMONSETS) or more:
             raise Unsure
+        if verb != "status":  # kubectl, pkg/polymorphichelpers
+            if bool(self._one(target)["spec"].get("paused")) is not (verb == "resume"):
+                return Answer(1, err=f"error: can't {verb} {target.name}: see whether it is paused\n".encode())
+            at = {"kubectl.kubernetes.io/restartedAt": self._objects.times.stamp(self._cluster.kube.now())}
+            spec = {"template": {"metadata": {"annotations": at}}} if verb == "restart" else {"paused": verb == "pause"}
+            return self._changed(target, "rollout", {"spec": spec}, STRATEGIC, f"{verb.removesuffix('e')}ed")
         said, problem = list[str](), ""
 
         def is_over(item: Object | None) -> bool:
@@ -409,14 +461,7 @@ class QuickKubectl:
         there = [one for one in objects.listed(target.resource, target.namespace) if key_of(one) == key]
         if is_it(there[0] if there else None):
             return True
-        over = asyncio.create_task(times.sleep(seconds, limit=True))
-        ends = asyncio.create_task(times.wait_until(is_over))
-        try:
-            await asyncio.wait({over, ends}, return_when=asyncio.FIRST_COMPLETED)
-            return ends.done()
-        finally:
-            over.cancel()
-            ends.cancel()
+        return await times.within(seconds, is_over)
 
 
 def _said(text: str) -> Answer:

@@ -10,9 +10,9 @@ from harness.shell.kubectl import parts
 
 _VALUED = (
     *("container", "field-selector", "for", "namespace", "output", "patch", "replicas", "selector", "timeout"),
-    *("type", "wait"),
+    *("type", "wait", "grace-period", "current-replicas", "force", "ignore-daemonsets"),
 )
-_PLAIN = ("all-namespaces", "no-headers", "overwrite")
+_PLAIN = ("all-namespaces", "no-headers", "overwrite", "force", "ignore-daemonsets", "delete-emptydir-data")
 
 
 class Unsure(Exception):
