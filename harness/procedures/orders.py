@@ -229,8 +229,9 @@ class Change:
                 if goes >= 0:
                     pods[goes] = made if member else 0
             else:
-                if wanted > state.replicas and state.held:  # the bigger ReplicaSet grows
-                    made = max({*pods} - {0}, key=lambda env: (pods.count(env), env == state.made), default=made)
+                if wanted > state.replicas and state.held:  # the bigger ReplicaSet grows, of equal ones the newer
+                    ranks = {env: (pods.count(env), env == state.listed, env == state.made) for env in pods if env}
+                    made = max(ranks, key=ranks.__getitem__, default=made)
                 scaled = self._typed(Command(Verb.SCALE, wanted), state, replicas=wanted, pods=tuple(pods), made=made)
                 yield scaled._replace(cost=scaled.cost.plus(cost))
 

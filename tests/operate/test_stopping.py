@@ -113,6 +113,7 @@ def test_two_stop_at_once(operators: Operators) -> None:
         os.kill(os.getpid(), signal.SIGINT)
         os.kill(os.getpid(), signal.SIGINT)
 
+    pause = operators.lab.pause
     operators.lab.pause = twice  # type: ignore[method-assign, assignment]
     result = operators.type(*REPLACE, "--yes")
     assert result.exit_code == ExitCode.INTERRUPTED
@@ -120,6 +121,10 @@ def test_two_stop_at_once(operators: Operators) -> None:
     assert re.search(
         r"-> ovnswap resume --context \S+ .* goes on from here, ovnswap abort --back --", complaint(result)
     )
+    operators.lab.pause = pause  # type: ignore[method-assign]
+    resumed = operators.type("resume", "--yes")
+    assert resumed.exit_code == 0, resumed.output
+    assert "end:     in order" in resumed.stdout, "the advice leads to the end"
 
 
 def test_another_name_is_no_consent(operators: Operators) -> None:

@@ -102,3 +102,10 @@ def test_the_rollout_is_held_first_and_let_go_last(members: int, verb: str, dead
     verbs = [command.verb for command in commands(change(members, verb, dead))]
     assert (verbs[0], verbs[-1]) == (Verb.HOLD, Verb.RELEASE)
     assert (verbs.count(Verb.HOLD), verbs.count(Verb.RELEASE)) == (1, 1)
+
+
+def test_of_two_replica_sets_of_equal_size_the_newer_grows() -> None:
+    old, new = 0b0011, 0b0111
+    held = State(0b11, 0b11, (old, new, 0, 0), labels=new, listed=new, made=old, replicas=2, held=True)
+    [scaled] = [step for step in Change(held, new).moves(held) if step.command == Command(Verb.SCALE, 3)]
+    assert scaled.state.pods == (old, new, new, 0)
