@@ -8,6 +8,7 @@ time is what scenarios are about, and machines are shared.
 
 from __future__ import annotations
 
+import gc
 import os
 import shutil
 import tempfile
@@ -24,6 +25,7 @@ import harness.pytest_plugin
 from harness.cluster.spec import ClusterSpec
 
 pytest_plugins = ("ci.sampling",)
+gc.set_threshold(30_000)  # with Python's 700, garbage collection takes a third of the time in which tests are collected
 
 EVERYTHING = os.environ.get("OVN_SAMPLE") == "all"
 """Whether all tests run, without samples, as in ``make nightly``."""
