@@ -1,4 +1,4 @@
-"""What those have to know who approve a plan: its impact, the way back, for how long its checks hold, and the evidence.
+"""What a review board needs to approve a plan: its impact, the way back, how long its checks hold, and the evidence.
 
 It is the head of a plan's Markdown page, at most two printed pages before the first step.
 """
@@ -30,9 +30,19 @@ LOST: dict[type[Step], str] = {
 def change_request(plan: Plan, rows: tuple[StepForecast, ...], view: ClusterView) -> dict[str, list[str]]:
     """Its sections by their titles, as lines of plain text; commands stand between backticks."""
     typed = replace(Wanted.like(plan), at_once=0).typed
+    back = ["There is none: what was begun is finished by `ovnswap resume`."]
+    if has_way_back(plan.verb, plan.target.node):
+        back = [
+            "`ovnswap abort --back` leads back to the members that there were before, wherever the run has stopped."
+        ]
+    steps = [*enumerate(plan.steps, 1)]
+    for number, step in [one for one in steps if type(one[1]) in LOST][:1]:
+        back += [f"Point of no return: step {number}, {step.title}. {LOST[type(step)]}"]
+    for number, _ in [one for one in steps if isinstance(one[1], Backup)][:1]:
+        back += [f"The rows are copied first, in step {number}: `ovnswap plan restore FILE` puts a copy back."]
     return {
         "Impact": [*_impact(plan, rows, view)],
-        "The way back": [*_way_back(plan)],
+        "The way back": back,
         "For how long this holds": [
             "What the checks say is true until somebody changes the cluster, or a server fails.",
             f"`ovnswap check {typed}` looks again, right before the change, and says GO or NO-GO.",
@@ -62,15 +72,3 @@ def _impact(plan: Plan, rows: tuple[StepForecast, ...], view: ClusterView) -> It
     for workload in (one for one in view.workloads if one.name in agents):
         nodes = f"{workload.current} node{'s' * (workload.current != 1)}"
         yield f"{workload.name} restarts on {nodes} in turn: pods there lose packets for up to a second."
-
-
-def _way_back(plan: Plan) -> Iterator[str]:
-    steps = [*enumerate(plan.steps, 1)]
-    if has_way_back(plan.verb, plan.target.node):
-        yield "`ovnswap abort --back` leads back to the members that there were before, wherever the run has stopped."
-    else:
-        yield "There is none: what was begun is finished by `ovnswap resume`."
-    for number, step in [one for one in steps if type(one[1]) in LOST][:1]:
-        yield f"Point of no return: step {number}, {step.title}. {LOST[type(step)]}"
-    for number, _ in [one for one in steps if isinstance(one[1], Backup)][:1]:
-        yield f"The rows are copied first, in step {number}: `ovnswap plan restore FILE` puts a copy back."

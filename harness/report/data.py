@@ -38,19 +38,12 @@ def status(found: StatusReport, source: str, assumptions: Sequence[str]) -> dict
 
 def explanations(entries: Sequence[Explanation]) -> dict[str, Any]:
     """What ``ovnswap explain`` says."""
-    return {"apiVersion": API_VERSION, "kind": "Conditions", "items": [_explanation(entry) for entry in entries]}
-
-
-def _explanation(entry: Explanation) -> dict[str, Any]:
-    return {
-        "id": entry.id,
-        "title": entry.title,
-        "forbidsChanges": entry.forbids,
-        "cause": entry.cause,
-        "look": entry.look,
-        "mend": entry.mend,
-        "sources": list(entry.sources),
-    }
+    items = [
+        {"id": one.id, "title": one.title, "forbidsChanges": one.forbids}
+        | {"cause": one.cause, "look": one.look, "mend": one.mend, "sources": list(one.sources)}
+        for one in entries
+    ]
+    return {"apiVersion": API_VERSION, "kind": "Conditions", "items": items}
 
 
 def _camel(row: DatabaseRow | NodeRow) -> dict[str, Any]:

@@ -69,7 +69,11 @@ def durations(plan: Plan, view: ClusterView) -> Durations:
         if progress.kind == "started":
             began = progress.at
         elif progress.kind in ("done", "skipped"):
-            seconds.append(_on_all(progress.step, progress.at - began, nodes, view))
+            step, took = progress.step, progress.at - began
+            if isinstance(step, RestartOutdated) and (agents := view.workload(step.workload)) is not None:
+                # Agents restart on every node of the cluster, and the simulated one has only the members.
+                took = step.seconds(view, agents) if agents.current > nodes or _has_no_pods(step) else took
+            seconds.append(took)
 
     try:
         executor = SimulatedExecutor(spec, Tape(seed=None))
@@ -90,14 +94,6 @@ def durations(plan: Plan, view: ClusterView) -> Durations:
     return Durations(tuple(seconds), waits=waits) if is_like_it else UNKNOWN
 
 
-def _on_all(step: Step, seconds: float, nodes: int, view: ClusterView) -> float:
-    """``seconds`` for a restart of agents, scaled from the simulated number of ``nodes`` to that of ``view``."""
-    workload = view.workload(step.workload) if isinstance(step, RestartOutdated) else None
-    if workload is None or not isinstance(step, RestartOutdated):
-        return seconds
-    return step.seconds(view, workload) if workload.current > nodes or _has_no_pods(step) else seconds
-
-
 def _has_no_pods(step: Step) -> bool:
     """Whether its agents run on no node of a simulated cluster: ovs-ovn-dpdk needs a label of its own."""
     return isinstance(step, RestartOutdated) and step.workload in EXTRA_WORKLOADS
@@ -113,22 +109,18 @@ def _like(plan: Plan, view: ClusterView) -> ClusterSpec | None:
     if not members or len(members) > MOST_MEMBERS:
         return None
     timers = {status.election_timer for database in DATABASES for _, status in view.statuses(database)}
+    known = view.versions
+    kubernetes = known.kubernetes if view.knows(Fact.KUBERNETES) else EXAMPLE_VERSIONS.kubernetes
+    ovs = known.ovs or ovs_release(known.kube_ovn) or EXAMPLE_VERSIONS.ovs
     spec = ClusterSpec(
         members=len(members),
         spares=len(about),
-        versions=_versions(view),
+        versions=Versions(kubernetes, known.kube_ovn or EXAMPLE_VERSIONS.kube_ovn, ovs),
         election_timer_ms=max(timers, default=5000),
         nodes=tuple(nodes),
         down=tuple(name for name, host in nodes[: len(members)] if health.is_down(view, host)),
     )
     return installed(spec, view)
-
-
-def _versions(view: ClusterView) -> Versions:
-    known = view.versions
-    kubernetes = known.kubernetes if view.knows(Fact.KUBERNETES) else EXAMPLE_VERSIONS.kubernetes
-    ovs = known.ovs or ovs_release(known.kube_ovn) or EXAMPLE_VERSIONS.ovs
-    return Versions(kubernetes, known.kube_ovn or EXAMPLE_VERSIONS.kube_ovn, ovs)
 
 
 def clock(seconds: float) -> str:
@@ -139,7 +131,7 @@ def clock(seconds: float) -> str:
 
 
 def spoken(seconds: float) -> str:
-    """``4 minutes``, rounded up: nobody should wait longer than he was told."""
+    """``4 minutes``, rounded up, so that a run takes no longer than announced."""
     minutes = max(1, -(-round(seconds) // 60))
     if minutes < 120:
         return f"{minutes} minute{'s' * (minutes > 1)}"

@@ -10,7 +10,7 @@ import re
 from collections.abc import Iterator, Sequence
 from html import escape
 
-from harness.gate.verdict import GateResult, Story
+from harness.gate.verdict import GateResult
 from harness.lint import ERROR, WARNING
 from harness.report.gate_text import TOLD, figures_line, headline, not_run, real_lines, replay_line, spoken
 from harness.report.rehearsal import story_lines
@@ -33,8 +33,13 @@ def annotated(all_found: Sequence[GateResult]) -> Iterator[str]:
         if found.only_read:
             yield _annotation("notice", found, found.subject.line, "read, not run", not_run(found))
         for story in found.stories[:1]:
-            line = story.line or found.subject.line
-            yield _annotation("error", found, line, story.verdict.value, _told(found, story), story.file)
+            happened = [line.strip() for line in story_lines(story.shortest)][:-1]
+            first = next((at for at, line in enumerate(happened) if BAD_SIGN.search(line)), len(happened) - 1)
+            more = len(found.stories) - 1
+            lines = [headline(story), *happened[max(0, first + 1 - FEW) : first + 1]]
+            lines += [f"and {more} more way{'s' * (more > 1)} to fail: see the summary"] if more else []
+            told = "\n".join([*lines, f"again: {replay_line(found, story.shortest.case)}"])[:LONGEST_MESSAGE]
+            yield _annotation("error", found, story.line or found.subject.line, story.verdict.value, told, story.file)
         if (found.worse or found.slow) and not found.stories:
             title = f"worse than {found.base}" if found.worse else "writes stop"
             yield _annotation("error", found, found.subject.line, title, "\n".join(found.worse or [found.slow]))
@@ -47,19 +52,9 @@ def annotated(all_found: Sequence[GateResult]) -> Iterator[str]:
 
 
 def about_program(name: str, lines: Sequence[str], *, failed: bool) -> str:
-    """Of a program that was run, or was not."""
+    """The annotation for a program that was to be run."""
     where = f"file={_property(name)},line=1,title={_property('ovnswap gate: run as it is')}"
     return f"::{'error' if failed else 'notice'} {where}::{_message(chr(10).join(lines)[:LONGEST_MESSAGE])}"
-
-
-def _told(found: GateResult, story: Story) -> str:
-    """What went wrong, the last things that happened before, and how to see it again."""
-    happened = [line.strip() for line in story_lines(story.shortest)][:-1]
-    first = next((at for at, line in enumerate(happened) if BAD_SIGN.search(line)), len(happened) - 1)
-    more = len(found.stories) - 1
-    lines = [headline(story), *happened[max(0, first + 1 - FEW) : first + 1]]
-    lines += [f"and {more} more way{'s' * (more > 1)} to fail: see the summary"] if more else []
-    return "\n".join([*lines, f"again: {replay_line(found, story.shortest.case)}"])[:LONGEST_MESSAGE]
 
 
 def _annotation(level: str, found: GateResult, line: int, title: str, message: str, file: str = "") -> str:
@@ -79,7 +74,15 @@ def _property(text: str) -> str:
 def summary(all_found: Sequence[GateResult], room: int = SUMMARY_LIMIT, programs: Sequence[str] = ()) -> str:
     """The summary of a job in Markdown, of at most ``room`` bytes. ``programs``: lines about those that were run."""
     ran = ["", "```text", *(line.replace("```", "'''") for line in programs), "```"] if programs else []
-    text = "\n".join([*_markdown(all_found), *ran]) + "\n"
+    lines = ["## ovnswap gate", ""]
+    lines += ["| subject | verdict | runs | survives | longest stall | tolerates nothing | no majority |"]
+    lines += ["|---|---|---|---|---|---|---|"]
+    for found in all_found:
+        cells = [_cell(found.subject.label), f"**{spoken(found.verdict)}**", str(found.runs)]
+        cells += figures_line(found.figures).removeprefix("survives ").split(", ")
+        lines += [f"| {' | '.join(cells)} |"]
+    lines += [line for found in all_found for line in ("", *_section(found))]
+    text = "\n".join([*lines, *ran]) + "\n"
     data = text.encode()
     if len(data) <= room:
         return text
@@ -89,20 +92,6 @@ def summary(all_found: Sequence[GateResult], room: int = SUMMARY_LIMIT, programs
         fence = "\n```"
         kept = kept[: -len(fence)].rpartition("\n")[0] + fence
     return (kept + CUT) if len((kept + CUT).encode()) <= room else ""
-
-
-def _markdown(all_found: Sequence[GateResult]) -> Iterator[str]:
-    yield "## ovnswap gate"
-    yield ""
-    yield "| subject | verdict | runs | survives | longest stall | tolerates nothing | no majority |"
-    yield "|---|---|---|---|---|---|---|"
-    for found in all_found:
-        cells = [_cell(found.subject.label), f"**{spoken(found.verdict)}**", str(found.runs)]
-        cells += figures_line(found.figures).removeprefix("survives ").split(", ")
-        yield f"| {' | '.join(cells)} |"
-    for found in all_found:
-        yield ""
-        yield from _section(found)
 
 
 def _section(found: GateResult) -> Iterator[str]:

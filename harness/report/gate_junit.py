@@ -7,7 +7,7 @@ from collections.abc import Mapping, Sequence
 from types import MappingProxyType
 from xml.etree import ElementTree
 
-from harness.gate.verdict import GateResult, Story
+from harness.gate.verdict import GateResult
 from harness.report.gate_text import headline, real_lines
 from harness.report.rehearsal import story_lines
 
@@ -30,10 +30,12 @@ def junit(all_found: Sequence[GateResult], programs: Mapping[str, str] = Mapping
 
 
 def _suite(found: GateResult) -> ElementTree.Element:
-    cases = [_lint(found)]
+    text = "\n".join(f"{one.file}:{one.line}: {one.rule}: {one.seen} ({one.why}) -> {one.fix}" for one in found.errors)
+    cases = [_case(found, "lint", f"{len(found.errors)} errors" if found.errors else "", text, 0.0)]
     for stage in found.stages:
         own = [story for story in found.stories if stage.name in story.stages]
-        text = "\n\n".join(_text(story) for story in own)
+        told = ([headline(one), f"on {one.shape}:", *story_lines(one.shortest), *real_lines(one)] for one in own)
+        text = "\n\n".join(map("\n".join, told))
         message = f"{stage.bad} of {stage.tried} runs end badly"
         cases.append(_case(found, f"{stage.name}: {stage.words}", message if own else "", text, stage.cpu))
         if not stage.tried:
@@ -50,11 +52,6 @@ def _suite(found: GateResult) -> ElementTree.Element:
     return suite
 
 
-def _lint(found: GateResult) -> ElementTree.Element:
-    text = "\n".join(f"{one.file}:{one.line}: {one.rule}: {one.seen} ({one.why}) -> {one.fix}" for one in found.errors)
-    return _case(found, "lint", f"{len(found.errors)} errors" if found.errors else "", text, 0.0)
-
-
 def _case(found: GateResult, name: str, failure: str, text: str, seconds: float) -> ElementTree.Element:
     case = ElementTree.Element("testcase", classname=_legal(found.subject.label), name=_legal(name))
     case.set("time", f"{seconds:.2f}")
@@ -64,10 +61,6 @@ def _case(found: GateResult, name: str, failure: str, text: str, seconds: float)
     if failure:
         ElementTree.SubElement(case, "failure", message=_legal(failure)).text = _legal(text)
     return case
-
-
-def _text(story: Story) -> str:
-    return "\n".join([headline(story), f"on {story.shape}:", *story_lines(story.shortest), *real_lines(story)])
 
 
 def _legal(text: str) -> str:

@@ -21,8 +21,12 @@ def _score(score: Score) -> Iterator[str]:
     partial = f", {tried} of them were tried" if tried < score.there_are else ""
     yield f"mutants:    {score.there_are} of {score.label}{partial}"
     yield f"killed:     {score.count(LINT)} by lint, {score.count(RUN)} by runs, {score.count(MONITOR)} by the monitor"
-    for how, fates in _by(score):
-        yield f"  {len(fates):>3} {how}: {_examples(fates)}"
+    killed_by: dict[str, list[MutantResult]] = {}  # a rule, an invariant or an outcome
+    for fate in (one for one in score.fates if one.killed):
+        killed_by.setdefault(f"{fate.how}: {fate.by if fate.how == LINT else fate.by.split(':')[0]}", []).append(fate)
+    for how, fates in sorted(killed_by.items(), key=lambda pair: (-len(pair[1]), pair[0])):
+        most = max(fate.runs for fate in fates)
+        yield f"  {len(fates):>3} {how}: {clean(fates[0].mutation)}" + (f" (at most {most} runs)" if most else "")
     claimed = sum(fate.how == EQUIVALENT and not fate.runs for fate in score.fates)
     yield f"equivalent: {score.count(EQUIVALENT)}" + (f", {claimed} of them by argument alone" if claimed else "")
     for reason, count in Counter(fate.by for fate in score.fates if fate.how == EQUIVALENT).most_common():
@@ -37,22 +41,6 @@ def _score(score: Score) -> Iterator[str]:
     real = tried - score.count(EQUIVALENT)
     killed = score.count(LINT, RUN, MONITOR)
     yield f"score:      {score.percent:.1f} %: {killed} of {real} that are not equivalent (asked for: {ENOUGH:.0f} %)"
-
-
-def _by(score: Score) -> list[tuple[str, list[MutantResult]]]:
-    """Killed mutants grouped by what found them (a rule, an invariant, a kind of end), the most frequent first."""
-    found: dict[str, list[MutantResult]] = {}
-    for fate in score.fates:
-        if fate.killed:
-            name = fate.by if fate.how == LINT else fate.by.split(":")[0]
-            found.setdefault(f"{fate.how}: {name}", []).append(fate)
-    return sorted(found.items(), key=lambda one: (-len(one[1]), one[0]))
-
-
-def _examples(fates: Sequence[MutantResult]) -> str:
-    most = max(fate.runs for fate in fates)
-    runs = f" (at most {most} runs)" if most else ""
-    return f"{clean(fates[0].mutation)}{runs}"
 
 
 def mutants_data(scores: Sequence[Score]) -> dict[str, Any]:

@@ -5,7 +5,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from harness.gate.verdict import GateResult, Story
+from harness.gate.verdict import GateResult
 from harness.lint import ERROR
 from harness.rehearsal import single_run
 from harness.report.gate_text import TOLD, brief, figures_line, often, overall, place_of, replay_line, spoken, worst
@@ -18,15 +18,35 @@ def gate_page(all_found: Sequence[GateResult]) -> Page:
     """The page. The shortest story of each way to fail is run again to record its picture."""
     lines = [replay_line(found, story.shortest.case) for found in all_found for story in found.stories[:1]]
     several = len(all_found) > 1
+    notes, runs = [], []
+    for found in all_found:
+        label = f"{found.subject.label}: " if several else ""
+        if len(found.stories) > TOLD:
+            notes.append(f"{label}{len(found.stories) - TOLD} more ways to fail are in gate.json.")
+        if found.partial:
+            notes.append(f"{label}Not everything was tried: {found.partial}")
+        for story in found.stories[:TOLD]:
+            case, own = story.shortest.case, story.recording if found.subject.procedure == "script" else None
+            shown = [Shown(own or single_run.recorded(case)[1], str(story.shape), replay_line(found, case))]
+            if story.recording is not None and own is None:
+                shown.append(Shown(story.recording, "real servers"))
+            line = f"line {story.line}{story.file and f' of {story.file}'}: " * bool(found.subject.file and story.line)
+            title = f"{label}{line}{story.verdict.value}: {said(story.shortest.reasons[0])}"
+            runs.append(Run(title, tuple(shown), often(story)))
+    tried = [(found.subject.label, stage) for found in all_found for stage in found.stages]
+    rows = [(name, f"{s.name}: {s.words}", str(s.tried), str(s.bad), "yes" if s.whole else "no") for name, s in tried]
+    bad = frozenset(number for number, (_, stage) in enumerate(tried) if stage.bad)
+    heads = ("subject", "what was tried", "runs", "end badly", "complete")
+    stages = _of_one("What was tried", heads, rows, bad, len(all_found))
     return Page(
         title="gate: " + ", ".join(found.subject.label for found in all_found),
         verdict=spoken(overall(all_found)),
         summary="; ".join((f"{f.subject.label}: " if several else "") + brief(f) for f in all_found),
         facts=tuple(_facts(all_found)),
         replay=tuple(line for line in lines if line),
-        tables=tuple(table for table in (_findings(all_found), _stages(all_found)) if table.rows),
-        runs=tuple(_run(found, story, several) for found in all_found for story in found.stories[:TOLD]),
-        notes=tuple(_notes(all_found)),
+        tables=tuple(table for table in (_findings(all_found), stages) if table.rows),
+        runs=tuple(runs),
+        notes=tuple(notes),
     )
 
 
@@ -46,26 +66,6 @@ def _facts(all_found: Sequence[GateResult]) -> Iterator[tuple[str, str]]:
     for found in all_found:
         if found.base_figures is not None:
             yield f"before: {found.base}", figures_line(found.base_figures)
-
-
-def _notes(all_found: Sequence[GateResult]) -> Iterator[str]:
-    for found in all_found:
-        label = f"{found.subject.label}: " if len(all_found) > 1 else ""
-        if len(found.stories) > TOLD:
-            yield f"{label}{len(found.stories) - TOLD} more ways to fail are in gate.json."
-        if found.partial:
-            yield f"{label}Not everything was tried: {found.partial}"
-
-
-def _stages(all_found: Sequence[GateResult]) -> Table:
-    pairs = [(found, stage) for found in all_found for stage in found.stages]
-    rows = [
-        (f.subject.label, f"{s.name}: {s.words}", str(s.tried), str(s.bad), "yes" if s.whole else "no")
-        for f, s in pairs
-    ]
-    bad = frozenset(number for number, (_, stage) in enumerate(pairs) if stage.bad)
-    heads = ("subject", "what was tried", "runs", "end badly", "complete")
-    return _of_one("What was tried", heads, rows, bad, len(all_found))
 
 
 def _findings(all_found: Sequence[GateResult]) -> Table:
@@ -93,14 +93,3 @@ def _of_one(
     """Without the first column where that would say the same in each row."""
     first = 1 if subjects == 1 else 0
     return Table(caption, heads[first:], tuple(row[first:] for row in rows), bad)
-
-
-def _run(found: GateResult, story: Story, several: bool) -> Run:
-    case, own = story.shortest.case, story.recording if found.subject.procedure == "script" else None
-    recording = own or single_run.recorded(case)[1]
-    shown = [Shown(recording, str(story.shape), replay_line(found, case))]
-    if story.recording is not None and own is None:
-        shown.append(Shown(story.recording, "real servers"))
-    line = f"line {story.line}{story.file and f' of {story.file}'}: " if found.subject.file and story.line else ""
-    title = f"{line}{story.verdict.value}: {said(story.shortest.reasons[0])}"
-    return Run((f"{found.subject.label}: " if several else "") + title, tuple(shown), often(story))

@@ -41,7 +41,13 @@ def _one(found: GateResult, *, details: bool) -> Iterator[str]:
     yield ""
     for story in found.stories[:TOLD]:
         yield f"{place_of(found, story.line, story.file)}: {headline(story)}"
-        yield from (_story(found, story) if details else ())
+        if details:
+            example, node = found.subject.example, story.shortest.case.wanted.node
+            other = example.node if example is not None and example.named and example.node != node else ""
+            yield f"  shortest, on {story.shape}{other and f'; {node} in place of {other}'}:"
+            yield from (f"    {line}" for line in story_lines(story.shortest))
+            yield f"  replay: {replay_line(found, story.shortest.case)}"
+            yield from real_lines(story)
     if len(found.stories) > TOLD:
         yield f"and {len(found.stories) - TOLD} more ways to fail: -o json tells all"
     for one in found.findings:
@@ -60,11 +66,8 @@ def _one(found: GateResult, *, details: bool) -> Iterator[str]:
     if found.only_read:
         yield not_run(found)
     yield f"tried: {found.runs} runs on {len(found.shapes)} clusters{f'; {found.partial}' if found.partial else ''}"
-    yield from (_tried(found) if details else ())
-
-
-def _tried(found: GateResult) -> Iterator[str]:
-    """What each stage came to, where nothing could be tried, and what does not count."""
+    if not details:
+        return
     yield "run as it is" if found.subject.procedure == "script" else f"plan: {found.digest}"
     yield from (f"not on {shape}: {clean(reason)}" for shape, reason in found.unfit[:TOLD])
     for stage in found.stages:
@@ -128,21 +131,6 @@ def worst(by_shape: Any) -> float:
 def place_of(found: GateResult, line: int, file: str = "") -> str:
     """``FILE:LINE`` of a runbook, or of a ``file`` that it calls; the label of one of our procedures."""
     return f"{file or found.subject.file}:{line or found.subject.line}" if found.subject.file else found.subject.label
-
-
-def _story(found: GateResult, story: Story) -> Iterator[str]:
-    yield f"  shortest, on {story.shape}{_stand_in(found, story)}:"
-    yield from (f"    {line}" for line in story_lines(story.shortest))
-    yield f"  replay: {replay_line(found, story.shortest.case)}"
-    yield from real_lines(story)
-
-
-def _stand_in(found: GateResult, story: Story) -> str:
-    """Which node the story is about, where that is not the one that the runbook names."""
-    example, node = found.subject.example, story.shortest.case.wanted.node
-    return (
-        f"; {node} in place of {example.node}" if example is not None and example.named and example.node != node else ""
-    )
 
 
 def headline(story: Story) -> str:

@@ -40,7 +40,11 @@ def judge(
     client's ``history`` lost rows are not looked for."""
     with contextlib.suppress(WaitTimeout):
         # A follower serves the last rows a moment after they were acknowledged.
-        executor.wait(lambda: not _lost(executor, plan, history), executor.timing.election, "followers to catch up")
+        executor.wait(
+            lambda: history is None or not [*violations(_end(executor, plan, history), (NoLostWrite,))],
+            executor.timing.election,
+            "followers to catch up",
+        )
     end = replace(_end(executor, plan, history), before=before)
     grades = (Grade.SAFETY, Grade.ORDER) if finished else (Grade.SAFETY,)
     at_end = monitor.at_end(end, grades)
@@ -61,7 +65,7 @@ def judge(
 
 
 def _apart(end: EndState, monitor: Monitor) -> tuple[str, ...]:
-    """What clients wrote during the run to a cluster that was given up, where it is, and who writes it again."""
+    """What clients wrote during the run to a cluster that was given up, where it is, and how to get it back."""
     found: list[str] = []
     if end.history is None:
         return ()
@@ -78,22 +82,12 @@ def _apart(end: EndState, monitor: Monitor) -> tuple[str, ...]:
     return tuple(found)
 
 
-def _lost(executor: LabExecutor, plan: Plan, history: History | None) -> list[str]:
-    end = _end(executor, plan, history)
-    return [] if history is None else [v.text for v in violations(end, (NoLostWrite,))]
-
-
 def _end(executor: LabExecutor, plan: Plan, history: History | None) -> EndState:
     retired = (plan.old.node,) if plan.old is not None else ()
-    return end_state(executor, history, _expected(executor.view(), plan), retired)
-
-
-def _expected(view: ClusterView, plan: Plan) -> frozenset[str]:
-    """Addresses that should be members after the plan."""
-    central = view.workload(CENTRAL)
-    listed = set(split_list(central.env.get("NODE_IPS", ""))) if central is not None else set()
+    central = executor.view().workload(CENTRAL)
+    members = set(split_list(central.env.get("NODE_IPS", ""))) if central is not None else set()
     if plan.old is not None:
-        listed.discard(plan.old.address)
+        members.discard(plan.old.address)
     if plan.new is not None:
-        listed.add(plan.new.address)
-    return frozenset(listed)
+        members.add(plan.new.address)
+    return end_state(executor, history, frozenset(members), retired)

@@ -58,13 +58,9 @@ class PlainReporter:
         text = clean(progress.text.split("\n")[0]) if progress.kind in ("waiting", "failed", "done") else ""
         place = f"{progress.number:>{len(str(progress.total))}}/{progress.total}"
         line = f"[{progress.at:6.1f} s] {place} {progress.kind:<8} {clean(progress.step.title)}"
-        self._say(f"{line}{self._standing(progress.kind)}{f': {text}' if text else ''}")
-
-    def _standing(self, kind: str) -> str:
-        """Before the text, which may end with a command to copy."""
-        if kind == "started" or not self._margins:
-            return ""
-        return " [" + " ".join(f"{name} {margin(value)}" for name, value in self._margins.items()) + "]"
+        if progress.kind != "started" and self._margins:  # before the text, which may end with a command to copy
+            line += " [" + " ".join(f"{name} {margin(value)}" for name, value in self._margins.items()) + "]"
+        self._say(f"{line}{f': {text}' if text else ''}")
 
 
 class Outlook(Protocol):
@@ -132,7 +128,10 @@ class LiveReporter:
         """What is on the screen now."""
         first = max(0, min(self._current - BEFORE, len(self._titles) - BEFORE - AFTER - 1))
         last = min(len(self._titles), first + BEFORE + AFTER + 1)
-        lines = [self._step(number) for number in range(first, last)]
+        lines = [
+            Text(f"{number + 1:>3} {state:<8} {self._titles[number]}", style=STYLES[state], overflow="ellipsis")
+            for number, state in enumerate(self._states[first:last], first)
+        ]
         if first:
             lines.insert(0, Text(f"    {first} before", style="dim"))
         if last < len(self._titles):
@@ -145,10 +144,6 @@ class LiveReporter:
         below = Text()  # where the terminal writes ^C: behind a full line it would need another one
         return Group(*lines, Text(), *footer, below)
 
-    def _step(self, number: int) -> Text:
-        state = self._states[number]
-        return Text(f"{number + 1:>3} {state:<8} {self._titles[number]}", style=STYLES[state], overflow="ellipsis")
-
     def _footer(self) -> Iterator[tuple[str, str]]:
         now, number = self._clock(), self._current
         running = self._states[number] == "running"
@@ -158,16 +153,11 @@ class LiveReporter:
         waiting = self._waiting or (self._done_when[number] if running and number < len(self._done_when) else "")
         yield "waiting", waiting
         yield "next", self._titles[number + 1] if number + 1 < len(self._titles) else "a last look"
-        yield "left", self._left(now)
+        if len(self._seconds) >= len(self._titles):  # a step that takes longer than usual counts as about to end
+            rest = max(0.0, self._seconds[number] - (now - self._step_began))
+            yield "left", f"about {spoken(rest + sum(self._seconds[number + 1 :]))}"
         may_fail = "  ".join(f"{name} {margin(value)}" for name, value in self._margins.items()) or "not seen yet"
         yield "members", "; ".join(part for part in (self._outlook.members(), f"may fail: {may_fail}") if part)
         yield "writes", self._outlook.writes()
         yield "stop", self._outlook.stopping()
         yield "log", self._log
-
-    def _left(self, now: float) -> str:
-        """In minutes, as far as the simulator knows; a step that takes longer than usual is about to end."""
-        if len(self._seconds) < len(self._titles):
-            return ""
-        rest = max(0.0, self._seconds[self._current] - (now - self._step_began))
-        return f"about {spoken(rest + sum(self._seconds[self._current + 1 :]))}"

@@ -28,24 +28,21 @@ def runbook(plan: Plan, rows: tuple[StepForecast, ...], view: ClusterView, lab: 
     out += [f"- Check: {prose(line.removeprefix('check:'))}" for line in check_lines(plan.checks)]
     out += [f"- Digest: `{plan.digest}`", "- Asked by: ____ Approved by: ____ Change: ____ Time: ____", ""]
     for title, lines in change_request(plan, rows, view).items():
-        out += [f"### {title}", "", *(f"- {_with_code(line)}" for line in lines), ""]
+        out += [f"### {title}", ""]
+        for parts in (clean(line).split("`") for line in lines):  # commands stand between backticks
+            out += ["- " + "".join(code(one) if at % 2 else one.replace("<", "&lt;") for at, one in enumerate(parts))]
+        out += [""]
     out += [plan_mark(plan), ""]
     typed, undo = typed_steps(plan.steps, view), undone(plan.steps, view)
-    parts = zip(rows, typed, safe_points(plan.steps), undo, strict=True)
+    steps = zip(rows, typed, safe_points(plan.steps), undo, strict=True)
     return "\n".join(
-        [*out, *(line for number, part in enumerate(parts, start=1) for line in _step(number, *part, view))]
+        [*out, *(line for number, part in enumerate(steps, start=1) for line in _step(number, *part, view))]
     )
 
 
 def prose(text: str) -> str:
     """``text`` on one line, whose ``<`` begin no element: Markdown takes HTML as it is."""
     return clean(text).replace("<", "&lt;")
-
-
-def _with_code(line: str) -> str:
-    """A line of plain text, with its commands as code."""
-    parts = clean(line).split("`")
-    return "".join(code(part) if number % 2 else part.replace("<", "&lt;") for number, part in enumerate(parts))
 
 
 def code(text: str) -> str:

@@ -8,7 +8,7 @@ from typing import Any
 
 from harness.cluster import DATABASES
 from harness.cluster.client_history import History
-from harness.cluster.recording import Kind, RecordedStep, Recording
+from harness.cluster.recording import Kind, RecordedStep
 from harness.errors import ExitCode, OvnswapError
 from harness.executors import LAB_BACKENDS
 from harness.procedures.plan import API_VERSION, Plan
@@ -64,7 +64,7 @@ class Outcome:
 
     @property
     def outages(self) -> dict[str, bool]:
-        """What is to be said of each database that had no majority for a time, and whether the plan announced it."""
+        """A sentence for each database that had no majority for a time, and whether the plan announced it."""
         found = {}
         for name in (name for name, lowest in self.lowest.items() if lowest < 0):
             announced = self.announced.get(name, -1) < 0
@@ -94,9 +94,16 @@ class Outcome:
 
 def outcome_lines(run: Outcome) -> list[str]:
     """The result, as the last thing on the screen."""
-    lines = [f"{run.word}: {clean(short_subject(run.plan))}, {run.plan.procedure} procedure{_steps(run)}"]
+    outcomes = [line.outcome for line in run.steps]
+    counts = [f"{outcomes.count(word)} {word}" for word in ("done", "skipped", "failed") if word in outcomes]
+    seconds = "seconds" if run.backend == "kube" else "cluster seconds"
+    steps = f"{len(run.plan.steps)} steps: {', '.join(counts) or 'none begun'}; {run.seconds:.0f} {seconds}"
+    if run.exit_code is ExitCode.REFUSED:
+        steps = "nothing was changed"
+    lines = [f"{run.word}: {clean(short_subject(run.plan))}, {run.plan.procedure} procedure; {steps}"]
     if run.backend == "kube" and run.exit_code is ExitCode.OK and run.end is not None:
-        lines += [f"next:    {_next(run.end)}"]
+        add = "fewer than 3 members tolerate no failure: ovnswap plan add NODE brings one in"
+        lines += [f"next:    {add if min(map(len, run.end.members.values()), default=3) < 3 else 'ovnswap verify'}"]
     elif run.backend in LAB_BACKENDS:
         lines += ["lab:     this was a lab, and no real cluster: that needs --backend kube"]
     if run.history is not None:
@@ -110,41 +117,23 @@ def outcome_lines(run: Outcome) -> list[str]:
     return lines
 
 
-def _next(end: EndLooks) -> str:
-    if min(map(len, end.members.values()), default=3) < 3:
-        return "fewer than 3 members tolerate no failure: ovnswap plan add NODE brings one in"
-    return "ovnswap verify"
-
-
-def _steps(run: Outcome) -> str:
-    if run.error is not None and run.exit_code is ExitCode.REFUSED:
-        return "; nothing was changed"
-    outcomes = [line.outcome for line in run.steps]
-    counts = [f"{outcomes.count(word)} {word}" for word in ("done", "skipped", "failed") if word in outcomes]
-    seconds = "seconds" if run.backend == "kube" else "cluster seconds"
-    return f"; {len(run.plan.steps)} steps: {', '.join(counts) or 'none begun'}; {run.seconds:.0f} {seconds}"
-
-
 def client_lines(history: History, end: EndLooks | None) -> list[str]:
-    """What the client that wrote throughout has to say."""
+    """What the client that wrote during the run has measured."""
     if why := not_measured(history):
         return [f"client:  how long writes wait was not measured: {clean(why)}"]
     nb, sb = (len(history.acknowledged(database)) for database in DATABASES)
     stalls = ", ".join(f"{db} {history.longest_stall(db):.1f} s" for db in DATABASES)
     of_sb = "in sb" if isinstance(history, Waits) else "of them seen in sb"
     lines = [f"client:  {nb} writes acknowledged in nb, {sb} {of_sb}; longest stall: {stalls}"]
-    if end is not None:
-        lines.append(_lost_line(end))
-        lines += [f"apart:   {clean(text)}" for text in end.apart]
-    return lines
-
-
-def _lost_line(end: EndLooks) -> str:
+    if end is None:
+        return lines
     if end.lost:
-        return f"LOST:    {'; '.join(map(clean, end.lost))}"
-    if end.unchecked:
-        return f"client:  no live member of {' and '.join(end.unchecked)} to ask whether acknowledged rows are lost"
-    return "client:  no acknowledged row is lost"
+        lines += [f"LOST:    {'; '.join(map(clean, end.lost))}"]
+    elif end.unchecked:
+        lines += [f"client:  no live member of {' and '.join(end.unchecked)} to ask whether acknowledged rows are lost"]
+    else:
+        lines += ["client:  no acknowledged row is lost"]
+    return [*lines, *(f"apart:   {clean(text)}" for text in end.apart)]
 
 
 def end_lines(end: EndLooks) -> list[str]:
@@ -162,8 +151,32 @@ def end_lines(end: EndLooks) -> list[str]:
 
 
 def outcome_data(run: Outcome) -> dict[str, Any]:
-    """The same for ``-o json``. Times of steps and stalls are cluster seconds, ``began`` and ``ended`` are UTC."""
-    error = run.error
+    """The result for ``-o json``. Times of steps and stalls are cluster seconds, ``began`` and ``ended`` are UTC.
+
+    A step's ``stallSeconds`` is the longest wait for an acknowledgement that began during the step or before the next
+    one; null if no client wrote."""
+    error, history, end = run.error, run.history, run.end
+    steps = []
+    ends = [*(line.started for line in run.steps[1:]), history.stopped if history is not None else 0.0]
+    for line, until in zip(run.steps, ends, strict=False):
+        stalls = None
+        if history is not None:
+            stalls = {db.value: round(history.stall_begun_within(db, line.started, until), 3) for db in DATABASES}
+        told = {name: value for name, value in asdict(line).items() if name != "commands"}
+        steps.append({**told, "stallSeconds": stalls})
+    client: dict[str, Any] = {}
+    if history is not None and not not_measured(history):
+        for database in DATABASES:
+            rows, stall = len(history.acknowledged(database)), round(history.longest_stall(database), 3)
+            client[database.value] = {"acknowledged": rows, "longestStallSeconds": stall}
+        client["rows"] = end and {"lost": list(end.lost), "notAsked": list(end.unchecked)}
+    left = end and {
+        "members": {name: list(members) for name, members in end.members.items()},
+        "leaders": dict(end.leaders),
+        "problems": list(end.problems),
+        "violations": list(end.violations),
+        "inOrder": not (end.problems or end.violations or end.lost),
+    }
     return {
         "apiVersion": API_VERSION,
         "kind": "Run",
@@ -177,52 +190,10 @@ def outcome_data(run: Outcome) -> dict[str, Any]:
         "journal": run.journal,
         "error": error and {"type": type(error).__name__, "seen": error.seen, "why": error.why, "todo": error.todo},
         "plan": run.plan.as_dict(),
-        "steps": _steps_data(run),
-        "client": _client_data(run),
+        "steps": steps,
+        "client": client or None,
         "lowestMargin": dict(run.lowest),
-        "end": _end_data(run.end),
-    }
-
-
-def _steps_data(run: Outcome) -> list[dict[str, Any]]:
-    """``stallSeconds``: the longest wait for an acknowledgement that began during the step or before the next one; null
-    if no client wrote."""
-    found, history = [], run.history
-    ends = [*(line.started for line in run.steps[1:]), history.stopped if history is not None else 0.0]
-    for line, end in zip(run.steps, ends, strict=False):
-        stalls = None
-        if history is not None:
-            stalls = {db.value: round(history.stall_begun_within(db, line.started, end), 3) for db in DATABASES}
-        told = {name: value for name, value in asdict(line).items() if name != "commands"}
-        found.append({**told, "stallSeconds": stalls})
-    return found
-
-
-def _client_data(run: Outcome) -> dict[str, Any] | None:
-    history = run.history
-    if history is None or not_measured(history):
-        return None
-    per_database = {
-        database.value: {
-            "acknowledged": len(history.acknowledged(database)),
-            "longestStallSeconds": round(history.longest_stall(database), 3),
-        }
-        for database in DATABASES
-    }
-    end = run.end
-    asked = None if end is None else {"lost": list(end.lost), "notAsked": list(end.unchecked)}
-    return {**per_database, "rows": asked}
-
-
-def _end_data(end: EndLooks | None) -> dict[str, Any] | None:
-    if end is None:
-        return None
-    return {
-        "members": {name: list(members) for name, members in end.members.items()},
-        "leaders": dict(end.leaders),
-        "problems": list(end.problems),
-        "violations": list(end.violations),
-        "inOrder": not (end.problems or end.violations or end.lost),
+        "end": left,
     }
 
 
@@ -230,7 +201,15 @@ def outcome_page(run: Outcome, typed: str) -> Page:
     """The page of ``run``, however it ended; ``typed`` is what started it."""
     first, *lines = outcome_lines(run)
     subject = short_subject(run.plan)
-    recording = _recording(run, run.recorder or Recorder())
+    recorder, reasons = run.recorder or Recorder(), run.broken
+    if run.error is not None:
+        reasons = (str(run.error), *reasons)
+        recorder.ended(run.word)
+        kind = Kind.HANDS if run.exit_code in (ExitCode.STOPPED_SAFE, ExitCode.INTERRUPTED) else Kind.BAD
+        last = next((step.started if step.ended is None else step.ended for step in reversed(run.steps)), 0.0)
+        recorder.happened(last, kind, f"{run.word}: {run.error.seen}")
+    recording = recorder.recording(run.backend, run.word, reasons, run.history)
+    without = " and ".join(name for name, value in run.lowest.items() if value < 0)  # a run can finish all the same
     facts = [
         ("procedure", run.plan.procedure),
         ("plan's digest", run.plan.digest),
@@ -243,34 +222,12 @@ def outcome_page(run: Outcome, typed: str) -> Page:
     return Page(
         title=f"{subject}, {run.plan.procedure} procedure",
         verdict=ASKED if run.exit_code is ExitCode.STOPPED_SAFE else run.word,
-        summary=(first.partition("; ")[2] or first) + _lost(run),
+        summary=(first.partition("; ")[2] or first) + (without and f"; for a time {without} had no majority"),
         facts=tuple(facts),
         replay=(typed,),
         tables=(table_of(lines),),
         runs=(Run("What was done", (Shown(recording, run.where),)),),
     )
-
-
-def _lost(run: Outcome) -> str:
-    """A sentence if the majority was lost during the run: a run can finish in spite of that."""
-    without = [name for name, value in run.lowest.items() if value < 0]
-    return f"; for a time {' and '.join(without)} had no majority" if without else ""
-
-
-def _recording(run: Outcome, recorder: Recorder) -> Recording:
-    reasons: tuple[str, ...] = run.broken
-    if run.error is not None:
-        reasons = (str(run.error), *reasons)
-        recorder.ended(run.word)
-        kind = Kind.HANDS if run.exit_code in (ExitCode.STOPPED_SAFE, ExitCode.INTERRUPTED) else Kind.BAD
-        recorder.happened(_last(run), kind, f"{run.word}: {run.error.seen}")
-    return recorder.recording(run.backend, run.word, reasons, run.history)
-
-
-def _last(run: Outcome) -> float:
-    """When the last step was begun or ended."""
-    last = run.steps[-1] if run.steps else None
-    return 0.0 if last is None else last.started if last.ended is None else last.ended
 
 
 def table_of(lines: Sequence[str]) -> Table:

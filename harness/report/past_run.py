@@ -40,10 +40,11 @@ class PastRun:
 
 
 def last_run(events: Sequence[Event]) -> PastRun:
-    """The last one of a journal; one that was cut off has the verdict ``cut off``."""
+    """The last run of a journal. If its end is missing, its verdict is ``cut off``."""
     starts = [index for index, event in enumerate(events) if event["event"] == "run"]
     about, after = (events[starts[-1]], events[starts[-1] + 1 :]) if starts else ({}, events)
-    titles = _titles(about)
+    planned = (about.get("plan") or {}).get("steps", ())  # journals of the first releases have no plan
+    titles = {number: _title({"step": step}) for number, step in enumerate(planned, 1)}
     steps: dict[int, RecordedStep] = {}
     clock: dict[int, str] = {}
     for event in after:
@@ -70,12 +71,6 @@ def last_run(events: Sequence[Event]) -> PastRun:
     return PastRun(about, tuple(steps.values()), tuple(clock.values()), verdict, tuple(reasons), tuple(after))
 
 
-def _titles(about: Event) -> dict[int, str]:
-    """Those of all steps, from the plan that newer journals have."""
-    steps = (about.get("plan") or {}).get("steps", ())
-    return {number: _title({"step": step}) for number, step in enumerate(steps, 1)}
-
-
 def _title(event: Event) -> str:
     step = event.get("step") or {}
     try:
@@ -89,10 +84,10 @@ def past_lines(events: Sequence[Event]) -> list[str]:
     run = last_run(events)
     lines = [f"{run.verdict}: {run.subject}"]
     lines += [f"{title + ':':<9}{words}" for title, words in _facts(run)]
-    rows = [
-        (time or f"{step.started:.0f} s", str(step.number), step.outcome, _took(step), clean(step.title))
-        for step, time in zip(run.steps, run.clock, strict=True)
-    ]
+    rows = []
+    for step, time in zip(run.steps, run.clock, strict=True):
+        took = "-" if step.ended is None else f"{step.ended - step.started:.0f} s"
+        rows.append((time or f"{step.started:.0f} s", str(step.number), step.outcome, took, clean(step.title)))
     lines += columns((("TIME", "#", "OUTCOME", "TOOK", "STEP"), *rows)) if rows else ["no step was begun"]
     return [*lines, *(f"because: {clean(reason)}" for reason in run.reasons)]
 
@@ -116,21 +111,8 @@ def in_a_lab(run_id: str) -> bool:
     return run_id.partition("-")[0] in LAB_BACKENDS
 
 
-def _texts(run: PastRun) -> tuple[tuple[str, str], ...]:
-    """What every server said of itself before the run and after it, as it printed it."""
-    return tuple(
-        (clean(f"{event.get('database')} on {event.get('node')}, {event.get('when')}"), str(event.get("text")))
-        for event in run.events
-        if event["event"] == "status"
-    )
-
-
-def _took(step: RecordedStep) -> str:
-    return "-" if step.ended is None else f"{step.ended - step.started:.0f} s"
-
-
 def past_page(events: Sequence[Event], path: Path) -> Page:
-    """The last run as a page. What the servers showed is in journals since the release that names the nodes."""
+    """The last run as a page. Journals of the first release lack the servers' roles."""
     run = last_run(events)
     facts = (("began", str(run.about.get("time", "unknown"))), ("journal", str(path)), *_facts(run))
     return Page(
@@ -141,7 +123,11 @@ def past_page(events: Sequence[Event], path: Path) -> Page:
         replay=(),
         notes=tuple(clean(reason) for reason in run.reasons),
         runs=(Run("What was done", (Shown(_recording(run), "drawn from the journal"),)),),
-        texts=_texts(run),
+        texts=tuple(  # each server's status before and after the run
+            (clean(f"{event.get('database')} on {event.get('node')}, {event.get('when')}"), str(event.get("text")))
+            for event in run.events
+            if event["event"] == "status"
+        ),
     )
 
 

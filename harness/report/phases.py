@@ -14,7 +14,9 @@ def phases_of(steps: Sequence[Step]) -> tuple[Phase, ...]:
     if any(not steps[number].read_only for number in recovers):
         ends = {Phase.CHECK: recovers[0], Phase.RECOVER: recovers[-1] + 1, Phase.CLEAN_UP: len(steps)}
         return tuple(next(phase for phase, end in ends.items() if number < end) for number in range(len(steps)))
-    rolls = [number for number, step in enumerate(steps) if step.phase is Phase.ROLL or _restarts(step)]
+    rolls = [
+        at for at, step in enumerate(steps) if step.phase is Phase.ROLL or getattr(step, "restarts_members", False)
+    ]
     kicks = [number for number, step in enumerate(steps) if step.phase is Phase.KICK]
     first = [number for number in rolls if not kicks or number < kicks[0]]
     kicked = kicks[-1] + 1 if kicks else 0
@@ -28,7 +30,3 @@ def phases_of(steps: Sequence[Step]) -> tuple[Phase, ...]:
         (Phase.CLEAN_UP, len(steps)),
     ]
     return tuple(next(phase for phase, end in runs if number < end) for number in range(len(steps)))
-
-
-def _restarts(step: Step) -> bool:
-    return getattr(step, "restarts_members", False)

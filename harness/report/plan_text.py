@@ -2,12 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import replace
 from itertools import groupby
 
 from harness.cluster import DATABASES, preflight
-from harness.cluster.preflight import Check
 from harness.procedures.plan import Plan, StepForecast
 from harness.report.durations import UNKNOWN, Durations, clock, spoken
 from harness.report.folding import WIDTH, folded, wrapped
@@ -66,7 +65,7 @@ def plan_lines(
 def summary_lines(
     plan: Plan, rows: tuple[StepForecast, ...], times: Durations, lab: str = "", todo: Sequence[str] = ()
 ) -> list[Line]:
-    """The same for one screen: a line for each phase, and where the cluster may not be left."""
+    """The plan for one screen: a line for each phase, and where the cluster may not be left."""
     lines = head_lines(plan, rows, times, lab, todo)
     if plan.refusals:
         return lines
@@ -120,7 +119,11 @@ def head_lines(
         lines += _labelled("writes", f"wait up to {told}; a real ovn-northd takes seconds more")
     if plan.order and details:
         lines += _labelled("order", plan.order)
-    lines += _checks(plan.checks, details=details)
+    kinds = {preflight.REFUSED: "alarm", preflight.WARN: "warning"}
+    for verdict, words, commands in told_checks(plan.checks):
+        if verdict != preflight.OK or details:
+            lines += _labelled("check", words, kinds.get(verdict, ""))
+            lines += [Line(one, "command") for command in commands for one in folded(command, _LABEL)]
     if plan.refusals and not details:
         return lines
     for note in plan.notes:
@@ -136,19 +139,10 @@ def _labelled(label: str, text: str, kind: str = "") -> list[Line]:
     return [Line(one, kind) for one in wrapped(clean(text), f"{label}:".ljust(_LABEL), width=WIDTH - 2)]
 
 
-def _checks(checks: Sequence[Check], *, details: bool) -> Iterator[Line]:
-    kinds = {preflight.REFUSED: "alarm", preflight.WARN: "warning"}
-    for verdict, words, commands in told_checks(checks):
-        if verdict == preflight.OK and not details:
-            continue
-        yield from _labelled("check", words, kinds.get(verdict, ""))
-        yield from (Line(one, "command") for command in commands for one in folded(command, _LABEL))
-
-
 def _table(
     rows: tuple[StepForecast, ...], times: Durations, commands: Sequence[Sequence[str]], *, as_is: bool
 ) -> list[Line]:
-    """One line a step below the title of its phase, and its commands; ``as_is``: whatever their length."""
+    """One line a step below the title of its phase, and its commands; ``as_is``: long commands are not folded."""
     safe = safe_points([row.step for row in rows])
     cells = [
         (str(number), tolerance(row), "yes" if safe[number - 1] else "NO", times.takes(number), times.ends(number), "")
@@ -164,13 +158,9 @@ def _table(
             kind = "alarm" if cells[at][2] == "NO" or NO_QUORUM in cells[at][1] else "step"
             title = wrapped(clean(rows[at].step.title), widths[at + 1].ljust(indent), " " * indent)
             out += [Line(one, kind) for one in title]
-            typed = commands[at] if commands else ()
-            out += [Line(one, "command") for command in typed for one in _command(command, as_is=as_is)]
+            for command in commands[at] if commands else ():
+                out += [Line(one, "command") for one in ([INDENT + command] if as_is else folded(command, len(INDENT)))]
     return out
-
-
-def _command(line: str, *, as_is: bool) -> list[str]:
-    return [INDENT + line] if as_is else folded(line, len(INDENT))
 
 
 def tolerance(row: StepForecast) -> str:

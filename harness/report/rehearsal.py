@@ -23,7 +23,7 @@ from harness.util.shell import clean
 USUAL = ClusterSpec(members=3, spares=1)
 """The lab that is used without options."""
 RATED = 20
-"""Runs from which a rate is known."""
+"""Fewest runs from which a rate is computed."""
 SPOKEN = {verdict: verdict.value for verdict in Verdict} | {
     Verdict.VOID: "without effect",
     Verdict.LAID: "broken by the fault alone",
@@ -44,7 +44,7 @@ LONGEST = {
 }
 """The worst figures, in words."""
 FEW = 3
-"""As many steps are named with their titles."""
+"""Up to this many steps are named with their titles."""
 MOST_PAIRS = 5
 """Pairs of faults that are named with a way to fail."""
 
@@ -68,18 +68,17 @@ def replay(case: Case, words: Words, backend: str = "sim") -> str:
     line += _cluster(case.spec, words, backend)
     line += ["--pace", f"{case.pace:g}"] if case.pace else []
     line += ["--another-leads"] if case.moved else []
-    line += ["--backend", backend] if backend != "sim" else _schedule(case)
+    if backend != "sim":
+        line += ["--backend", backend]
+    elif case.depth or case.edits or case.turns:
+        line += ["--tape", str(case.source)]
+    elif case.seed is not None:
+        line += ["--seed", str(case.seed)]
     line += ["--core"] if case.core else []
     line += ["--calm"] if not case.hits and "--tape" not in line else []
     for hit in case.hits:
         line += ["--at", str(hit)]
     return shlex.join([*line, *(["--", *words.arguments] if words.arguments else [])])
-
-
-def _schedule(case: Case) -> list[str]:
-    if case.depth or case.edits or case.turns:
-        return ["--tape", str(case.source)]
-    return ["--seed", str(case.seed)] if case.seed is not None else []
 
 
 def _cluster(spec: ClusterSpec, words: Words, backend: str) -> list[str]:
@@ -113,9 +112,19 @@ def rehearsal_lines(found: Rehearsal, *, details: bool = True) -> list[str]:
     """The verdict, whether that is enough to go on, and what comes next; each way to fail with the line that runs it
     again; the worst figures. ``details``: also each kind of fault, and what happened."""
     tally = found.tally
-    lines = [verdict_line(found), *(_next(found) if tally.runs and not tally.bad else ())]
+    lines, passed = [verdict_line(found)], tally.runs and not tally.bad
+    if passed and (gaps := _gaps(found)):
+        runs = found.cells // max(1, len(found.troubles)) * len(fault_catalogue.FAULTS)  # the first round
+        command = re.sub(r" --(?:runs|time-budget|faults)[ =]\S+", "", found.options.typed) or "the same"
+        lines += [f"missing: {gaps}", f"next: {command}{'' if found.pairs else f' --runs {runs}'}"]
+    elif passed:
+        lines += ["enough to go on: every kind of fault was tried at every step that changes something"]
     for failing in tally.failing[:STORIES]:
-        lines += ["", *_failing(failing, found.options, details=details)]
+        often = f"{_times(failing.count)} ({_by(failing, details=details)})"
+        lines += ["", f"{failing.verdict.value}, {often}: {clean(failing.words)}"]
+        lines += [f"    {line}" for line in story_lines(failing.shortest)] if details else []
+        lines += [f"  replay: {replay(failing.shortest.case, found.options)}"]
+        lines += [f"  ovsdb:  {replay(failing.shortest.case, found.options, 'ovsdb')}"] if details else []
     left = len(tally.failing) - STORIES
     lines += ["", f"and {left} more way{'s' * (left > 1)} to fail: -o json tells all"] if left > 0 else []
     lines += ["", *_figures(found, details=details)]
@@ -156,17 +165,6 @@ def _gaps(found: Rehearsal) -> str:
         named = "each step that changes something" if all_of_them else f"step {', '.join(map(str, few))}"
         return f"some kinds of faults were not tried at {named}"
     return ""
-
-
-def _next(found: Rehearsal) -> Iterator[str]:
-    """Whether that is enough to go on; else what is missing, and the command that tries it."""
-    if not (gaps := _gaps(found)):
-        yield "enough to go on: every kind of fault was tried at every step that changes something"
-        return
-    yield f"missing: {gaps}"
-    runs = found.cells // max(1, len(found.troubles)) * len(fault_catalogue.FAULTS)  # the first ones are one of each
-    command = re.sub(r" --(?:runs|time-budget|faults)[ =]\S+", "", found.options.typed) or "the same"
-    yield f"next: {command}{'' if found.pairs else f' --runs {runs}'}"
 
 
 def coverage(tally: Tally, cells: int) -> str:
@@ -229,7 +227,7 @@ def _times(count: int) -> str:
 
 
 def _by(failing: Failing, *, details: bool = True) -> str:
-    """Which faults it comes with, and how often; of pairs, or without ``details``, only the most frequent ones."""
+    """The faults that lead to ``failing``, with counts; only the most frequent for pairs, or without ``details``."""
     pairs = any("," in name for name in failing.troubles)
     named = failing.troubles.most_common(MOST_PAIRS if pairs or not details else None)
     words = [f"{name.replace(', ', ' + ')} {count}" for name, count in named]
@@ -238,19 +236,15 @@ def _by(failing: Failing, *, details: bool = True) -> str:
 
 
 def verdict_line(found: Rehearsal) -> str:
-    interrupted = "interrupted: " if found.stopped.startswith("interrupted") else ""
-    return f"verdict: {interrupted}{_verdict(found)}"
-
-
-def _verdict(found: Rehearsal) -> str:
+    head = "verdict: interrupted:" if found.stopped.startswith("interrupted") else "verdict:"
     tally = found.tally
     if found.again.differing:
         many = f"{len(found.again.differing)} of {found.again.run} runs came out otherwise when made again"
-        return f"NOT DETERMINISTIC: {many}; no figure here can be trusted. Please report it"
+        return f"{head} NOT DETERMINISTIC: {many}; no figure here can be trusted. Please report it"
     if not tally.runs:
-        return "inconclusive: nothing was tried"
+        return f"{head} inconclusive: nothing was tried"
     if not tally.effective:
-        return "inconclusive: no fault that was tried had an effect"
+        return f"{head} inconclusive: no fault that was tried had an effect"
     of = "" if found.complete and tally.runs == found.total else f"{tally.runs:,} of "
     tried = f"{of}{plans_words(found.total, found.pairs, found.schedules)} tried"
     if extent_of(len(tally.tried), found.cells, found.stopped) == FIRST_ROUND:
@@ -259,7 +253,7 @@ def _verdict(found: Rehearsal) -> str:
         tried = f"not enough to go on: {tried}"
     laid = tally.verdicts[Verdict.LAID]
     more = f"; {laid} harm{'s' * (laid == 1)} the cluster without a procedure, too" if laid else ""
-    return f"{tried}, {tally.bad or 'none'} do{'es' * (tally.bad < 2)} harm{more}"
+    return f"{head} {tried}, {tally.bad or 'none'} do{'es' * (tally.bad < 2)} harm{more}"
 
 
 def table(tally: Tally) -> Iterator[str]:
@@ -288,14 +282,6 @@ def by_single_trouble(tally: Tally) -> tuple[dict[str, Counter[Verdict]], dict[s
             most = stalls.get(name, (0.0, 0.0))
             stalls[name] = max(nb, most[0]), max(sb, most[1])
     return ends, stalls
-
-
-def _failing(failing: Failing, options: Words, *, details: bool) -> Iterator[str]:
-    yield f"{failing.verdict.value}, {_times(failing.count)} ({_by(failing, details=details)}): {clean(failing.words)}"
-    yield from (f"    {line}" for line in (story_lines(failing.shortest) if details else ()))
-    yield f"  replay: {replay(failing.shortest.case, options)}"
-    if details:
-        yield f"  ovsdb:  {replay(failing.shortest.case, options, 'ovsdb')}"
 
 
 def story_lines(summary: RunSummary) -> Iterator[str]:

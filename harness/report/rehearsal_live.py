@@ -54,23 +54,14 @@ class RehearsalLive:
         table = Table.grid(padding=(0, 2))
         table.add_row("runs", Text(f"{tally.runs} of {self._runs}, {rate:.1f} a second{self._left}"))
         table.add_row("", ProgressBar(total=self._runs, completed=tally.runs, width=WIDTH))
-        table.add_row("ends", self._ends(tally))
+        ends = Text()
+        for verdict in (one for one in Verdict if tally.verdicts[one]):
+            style = "bold red" if verdict in (Verdict.UNSAFE, Verdict.STUCK) else ""
+            ends.append(f"{tally.verdicts[verdict]} {SPOKEN[verdict]}  ", style=style)
+        table.add_row("ends", ends)
         table.add_row("coverage", Text(coverage(tally, self._cells)))
         table.add_row("", ProgressBar(total=self._cells, completed=len(tally.tried), width=WIDTH))
-        table.add_row("failures", self._failures(tally))
+        failures = "  ".join(f"{name} {count}" for name, count in tally.by_invariant.most_common(WAYS))
+        table.add_row("failures", Text(failures, style="red") if failures else Text("none", style="green"))
         table.add_row("longest", Text("\n".join(longest(tally)) or "-"))
         return Group(Text(f"rehearsing for {self._seconds:.0f} s; Ctrl-C ends it, and what was tried counts"), table)
-
-    def _ends(self, tally: Tally) -> Text:
-        words = Text()
-        for verdict in Verdict:
-            if tally.verdicts[verdict]:
-                style = "bold red" if verdict in (Verdict.UNSAFE, Verdict.STUCK) else ""
-                words.append(f"{tally.verdicts[verdict]} {SPOKEN[verdict]}  ", style=style)
-        return words
-
-    def _failures(self, tally: Tally) -> Text:
-        if not tally.by_invariant:
-            return Text("none", style="green")
-        common = tally.by_invariant.most_common(WAYS)
-        return Text("  ".join(f"{name} {count}" for name, count in common), style="red")

@@ -6,7 +6,6 @@ from collections.abc import Sequence
 
 from harness.cluster.recording import Recording
 from harness.rehearsal.single_run import Verdict
-from harness.rehearsal.statistics import Failing
 from harness.report.page import Page, Run, Shown, Table
 from harness.report.rehearsal import LONGEST, SPOKEN, coverage, replay, subject, verdict_line
 from harness.report.wording import said
@@ -18,20 +17,6 @@ def rehearsal_page(found: Rehearsal, recordings: Sequence[Recording]) -> Page:
     """The page of ``found``; ``recordings`` show the shortest stories of its first ways to fail."""
     tally = found.tally
     word = "failed" if tally.bad else "passed" if tally.runs and found.complete else "partial"
-    return Page(
-        title=f"{subject(found.case)}, {found.case.wanted.procedure} procedure",
-        verdict=word,
-        summary=verdict_line(found).removeprefix("verdict: "),
-        facts=_facts(found),
-        replay=(found.options.typed or replay(found.case, found.options),),
-        tables=tuple(table for table in (_ways(found, len(recordings)), _faults(found)) if table.rows),
-        runs=tuple(_run(found, *one) for one in zip(found.tally.failing, recordings, strict=False)),
-        notes=(f"Not everything was tried: {found.stopped}",) if found.stopped else (),
-    )
-
-
-def _facts(found: Rehearsal) -> tuple[tuple[str, str], ...]:
-    tally = found.tally
     facts = [
         ("procedure", found.case.wanted.procedure),
         ("plan's digest", found.digest),
@@ -41,7 +26,24 @@ def _facts(found: Rehearsal) -> tuple[tuple[str, str], ...]:
         ("tried", coverage(tally, found.cells)),
     ]
     facts += [(f"longest {LONGEST[name]}", f"{worst.seconds:.0f} s") for name, worst in tally.worst.items()]
-    return tuple(facts)
+    rest = tuple((one.verdict.value, str(one.count), clean(one.words)) for one in tally.failing[len(recordings) :])
+    ways = Table("More ways to fail", ("end", "runs", "what"), rest, frozenset(range(len(rest))))
+    runs = []
+    for failing, recording in zip(tally.failing, recordings, strict=False):
+        by = ", ".join(f"{name} {count}" for name, count in failing.troubles.most_common())
+        times = "once" if failing.count == 1 else f"{failing.count} times"
+        shown = Shown(recording, found.where, replay(failing.shortest.case, found.options))
+        runs.append(Run(f"{failing.verdict.value}: {said(failing.shortest.reasons[0])}", (shown,), f"{times} ({by})"))
+    return Page(
+        title=f"{subject(found.case)}, {found.case.wanted.procedure} procedure",
+        verdict=word,
+        summary=verdict_line(found).removeprefix("verdict: "),
+        facts=tuple(facts),
+        replay=(found.options.typed or replay(found.case, found.options),),
+        tables=tuple(table for table in (ways, _faults(found)) if table.rows),
+        runs=tuple(runs),
+        notes=(f"Not everything was tried: {found.stopped}",) if found.stopped else (),
+    )
 
 
 def _faults(found: Rehearsal) -> Table:
@@ -56,15 +58,3 @@ def _faults(found: Rehearsal) -> Table:
         rows.append((name, *(str(counts[verdict] or "-") for verdict in ends), f"{nb:.0f} s", f"{sb:.0f} s"))
     heads = ("fault", *(SPOKEN[end] for end in ends), "longest stall of nb", "of sb")
     return Table("How the runs with each fault ended", heads, tuple(rows), frozenset(bad))
-
-
-def _ways(found: Rehearsal, drawn: int) -> Table:
-    rows = tuple((f.verdict.value, str(f.count), clean(f.words)) for f in found.tally.failing[drawn:])
-    return Table("More ways to fail", ("end", "runs", "what"), rows, frozenset(range(len(rows))))
-
-
-def _run(found: Rehearsal, failing: Failing, recording: Recording) -> Run:
-    by = ", ".join(f"{name} {count}" for name, count in failing.troubles.most_common())
-    times = "once" if failing.count == 1 else f"{failing.count} times"
-    shown = Shown(recording, found.where, replay(failing.shortest.case, found.options))
-    return Run(f"{failing.verdict.value}: {said(failing.shortest.reasons[0])}", (shown,), f"{times} ({by})")

@@ -49,7 +49,8 @@ def script(
     """The whole file. That of a refused plan has no step, and ends with status 3. ``lab`` is what a lab is called."""
     head = ["#!/bin/sh", *(f"# {line}" for line in head_lines(plan, rows, times, lab)), f"# digest:  {plan.digest}"]
     if plan.refusals:
-        return "\n".join([*head, *_refused(plan)]) + "\n"
+        refused = [f"echo {shlex.quote(clean(f'refused: {check.id}: {check.seen}'))} >&2" for check in plan.refusals]
+        return "\n".join([*head, *refused, "exit 3"]) + "\n"
     typed = calls(plan.steps, view)
     body = [functions(typed, apart=bool(out_of_reach(plan.steps))), *settings(plan.steps, view), *_record(plan)]
     body += ["next=${1:-1}", "case $- in *i*) ;; *) trap 'stopped; exit 130' HUP INT TERM ;; esac", ""]
@@ -72,12 +73,6 @@ def _record(plan: Plan) -> Iterator[str]:
     yield from (f"record{'=$record' if at else '='}'{text[at : at + 60]}'" for at in range(0, len(text), 60))
     yield 'record="$record,\\"began\\":\\"$(date -u +%Y-%m-%dT%H:%M:%SZ)\\""'
     yield f"steps={len(safe)} unsafe=' {' '.join(map(str, unsafe))} ' run=$(date +%Y%m%d-%H%M%S)-$$"
-
-
-def _refused(plan: Plan) -> Iterator[str]:
-    for check in plan.refusals:
-        yield f"echo {shlex.quote(clean(f'refused: {check.id}: {check.seen}'))} >&2"
-    yield "exit 3"
 
 
 def _steps(

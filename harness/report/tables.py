@@ -20,15 +20,14 @@ _LOUD = r"(?<![\w-])(NO|YES|none|silent|outside|NotReady|Pending|NO QUORUM|NO LE
 
 def status(lines: Iterable[str]) -> RenderableType:
     """What ``ovnswap status`` shows on a terminal."""
-    return Group(*(_coloured(one) for line in lines for one in within_width(line)))
-
-
-def _coloured(line: str) -> Text:
-    style = next((style for start, style in _STYLES.items() if line.startswith(start)), "")
-    text = Text(line, style, no_wrap=True, overflow="ignore")
-    if "  " in line.strip() and not style:  # a row of a table
-        text.highlight_regex(_LOUD, "bold red")
-    return text
+    texts = []
+    for line in (part for whole in lines for part in within_width(whole)):
+        style = next((style for start, style in _STYLES.items() if line.startswith(start)), "")
+        text = Text(line, style, no_wrap=True, overflow="ignore")
+        if "  " in line.strip() and not style:  # a row of a table
+            text.highlight_regex(_LOUD, "bold red")
+        texts.append(text)
+    return Group(*texts)
 
 
 _OF_A_PLAN = {"head": "bold", "phase": "bold underline", "alarm": "bold red", "warning": "yellow", "command": "cyan"}

@@ -9,7 +9,7 @@ from dataclasses import replace
 from harness.cluster import Database, NodeFiles, preflight
 from harness.cluster.preflight import Check
 from harness.report.folding import WIDTH
-from harness.report.overview import Change, DatabaseRow, NodeRow, StatusReport
+from harness.report.overview import NodeRow, StatusReport
 from harness.report.wording import margin
 from harness.util.shell import clean
 
@@ -17,13 +17,13 @@ Rows = tuple[tuple[str, ...], ...]
 
 DATABASE_HEAD = ("DB", "CLUSTER", "TERM", "LEADER", "VOTERS", "ALIVE", "QUORUM", "TOLERATES", "LAG")
 SPARES = 20
-"""So many nodes that have nothing of ovn-central are shown."""
+"""Most nodes without any part of ovn-central that are shown."""
 UNTOLD = "storage-not-asked"
 CONDITIONS = {
     "not-understood": "the line below means nothing bad",
     UNTOLD: "the storage of every server is ok, which no text here tells",
 }
-"""What has to be true where it is not known, by the finding that says so."""
+"""The condition of "safe to work if", by the id of the finding that causes it."""
 LATER = "ovs-release"
 """The warning of an old OVS release. It need not be mended first, so it is not named as the next thing to do."""
 
@@ -40,8 +40,13 @@ def columns(rows: Iterable[Sequence[str]]) -> list[str]:
 
 def headline(found: StatusReport) -> list[str]:
     """One line that says whether a change may be asked for, then what to type next."""
-    if found.change is not None:
-        return _of_change(found.change, found.databases)
+    if (change := found.change) is not None:  # it comes before the findings that it causes
+        word = "a run is under way" if change.live else "a change is half-way"
+        spare = ", ".join(f"{row.name} {margin(row.tolerates)}" for row in found.databases)
+        lines = [f"{word}: {clean(change.seen)}", f"servers that may fail now: {spare}"]
+        if change.first:
+            lines += [f"first: {clean(change.first)}", *(f"  {clean(one)}" for one in change.commands)]
+        return [*lines, f"next: {clean(change.command)}", *map(clean, change.more)]
     first = first_finding(found)
     if first is None or first.id == UNTOLD:
         return [_safe(found), *_next(first)]
@@ -53,17 +58,8 @@ def headline(found: StatusReport) -> list[str]:
 
 
 def first_finding(found: StatusReport) -> Check | None:
-    """The one that has to be mended first."""
+    """The finding that has to be repaired first."""
     return next((check for check in found.findings if check.id != LATER), None)
-
-
-def _of_change(change: Change, databases: Sequence[DatabaseRow]) -> list[str]:
-    """A change that is not at its end comes before everything that it leaves behind."""
-    word = "a run is under way" if change.live else "a change is half-way"
-    spare = ", ".join(f"{row.name} {margin(row.tolerates)}" for row in databases)
-    lines = [f"{word}: {clean(change.seen)}", f"servers that may fail now: {spare}"]
-    first = [f"first: {clean(change.first)}", *(f"  {clean(one)}" for one in change.commands)] if change.first else []
-    return [*lines, *first, f"next: {clean(change.command)}", *map(clean, change.more)]
 
 
 def _safe(found: StatusReport) -> str:
@@ -90,16 +86,15 @@ def _next(check: Check | None) -> list[str]:
 
 def database_rows(found: StatusReport) -> Rows:
     """A row of cells for each database, in the order of :data:`DATABASE_HEAD`."""
-    return tuple(_database(row) for row in found.databases)
-
-
-def _database(row: DatabaseRow) -> tuple[str, ...]:
-    leader = f"{clean(row.leader)} {row.leader_server}" if row.leader else "none"
-    term, lag = ("-" if value is None else str(value) for value in (row.term, row.lag))
-    counts = str(row.voters), str(row.alive), str(row.quorum)
-    tolerates = margin(row.tolerates) if row.leader or row.alive < row.quorum else "NO LEADER"
-    tolerates = tolerates if row.term is not None else "unknown"
-    return (row.name, row.cluster_id, term, leader, *counts, tolerates, lag)
+    rows = []
+    for row in found.databases:
+        leader = f"{clean(row.leader)} {row.leader_server}" if row.leader else "none"
+        term, lag = ("-" if value is None else str(value) for value in (row.term, row.lag))
+        counts = str(row.voters), str(row.alive), str(row.quorum)
+        tolerates = margin(row.tolerates) if row.leader or row.alive < row.quorum else "NO LEADER"
+        tolerates = tolerates if row.term is not None else "unknown"
+        rows.append((row.name, row.cluster_id, term, leader, *counts, tolerates, lag))
+    return tuple(rows)
 
 
 def node_head(found: StatusReport) -> tuple[str, ...]:
@@ -109,8 +104,8 @@ def node_head(found: StatusReport) -> tuple[str, ...]:
 
 
 def node_rows(found: StatusReport) -> Rows:
-    """A row of cells for each node that has to do with ovn-central, and for a few others; YES and NO in capitals where
-    the others say something else."""
+    """A row of cells for each node that has to do with ovn-central, and for a few others; YES and NO in capitals mark
+    a mismatch with the raft membership."""
     return tuple(_node(row) for row in _shown(found))
 
 
@@ -131,24 +126,12 @@ def _node(row: NodeRow) -> tuple[str, ...]:
         word = "yes" if value else "no"
         return word if value == row.member else word.upper()
 
-    servers = [_server(row, database) for database in ("nb", "sb")]
+    servers = [" ".join(filter(None, ("+".join(row.servers[db]), row.states[db]))) or "-" for db in ("nb", "sb")]
+    short = {name: label for db in Database for name, label in ((db.file, db.value), (db.header, f"{db.value}.hdr"))}
+    files = "?" if row.files is None else ",".join(short[name] for name in NodeFiles(row.name, row.files).databases)
     db_ips = "/".join(answer(value) for value in row.in_ovn_db_ips.values()) or "-"
     label, listed = answer(row.labelled) if row.name != "?" else "-", answer(row.in_node_ips)
-    return (clean(row.name), row.address, label, clean(row.pod), listed, db_ips, *servers, _files(row))
-
-
-def _server(row: NodeRow, database: str) -> str:
-    words = ["+".join(row.servers[database]), row.states[database]]
-    return " ".join(word for word in words if word) or "-"
-
-
-def _files(row: NodeRow) -> str:
-    """Which databases and saved headers lie there: ``nb,sb`` or ``nb,nb.hdr,sb,sb.hdr``; ``?`` if nobody looked."""
-    if row.files is None:
-        return "?"
-    names = NodeFiles(row.name, row.files).databases
-    short = {name: label for db in Database for name, label in ((db.file, db.value), (db.header, f"{db.value}.hdr"))}
-    return ",".join(short[name] for name in names) or "-"
+    return (clean(row.name), row.address, label, clean(row.pod), listed, db_ips, *servers, files or "-")
 
 
 def finding(check: Check) -> str:
@@ -190,8 +173,8 @@ USUAL = {
     "POD": "Ready|-",
     "IP": "",
 }
-"""Columns that are left out where each cell is like that, as they say what the others say; and, in this order, until a
-terminal is wide enough."""
+"""A column is left out if all its cells match its pattern. If the table is still too wide for a terminal, more of these
+columns are left out, in this order."""
 
 
 def _telling(table: Rows) -> Rows:

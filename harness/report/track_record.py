@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from importlib import resources
 
 from harness.lint import RULES
@@ -25,7 +25,18 @@ _HAZARD = re.compile(r"hazard (?P<number>\d+)")
 
 def page(entries: Sequence[Entry], reproduced: object = None) -> str:
     """The whole page, in Markdown. The second argument has no effect; released callers give it."""
-    shown = sorted((entry for entry in entries if entry.replays), key=_place)
+    shown = [entry for entry in entries if entry.replays]
+    shown.sort(key=lambda entry: (min(hazards(entry), default=len(HAZARDS) + 1), entry.name))
+    rows, not_survived = [], []
+    for entry in shown:
+        numbers = hazards(entry)
+        found = dict.fromkeys(rule for number in numbers for rule in rules(number))
+        cells = [", ".join(map(str, numbers)), f"[{entry.title}]({entry.name}.json)", _sources(entry) or entry.found_by]
+        cells += [", ".join(found) or "-", *(ends(entry, name) for name in PROCEDURES)]
+        rows.append(f"| {' | '.join(cells)} |")
+        for one in (one for replay in entry.replays for one in replay.tries):
+            if one.procedure == "guarded" and BAD & set(one.ends):
+                not_survived.append(f"- {entry.title} ({', '.join(map(str, one.case.hits))}: {' or '.join(one.ends)}).")
     on_servers = sum("ovsdb" in entry.backends() for entry in shown)
     not_shown = (f"| {entry.title} | {_sources(entry)} | {entry.why} |" for entry in entries if not entry.replays)
     return TEXT.format(
@@ -34,8 +45,8 @@ def page(entries: Sequence[Entry], reproduced: object = None) -> str:
         ovsdb=on_servers,
         command=COMMAND,
         hazards=len(HAZARDS),
-        rows="\n".join(map(_row, shown)),
-        not_survived="\n".join(_not_survived(shown)),
+        rows="\n".join(rows),
+        not_survived="\n".join(not_survived),
         not_shown="\n".join(not_shown),
     )
 
@@ -50,44 +61,20 @@ def rules(number: int) -> list[str]:
     return [f"`{rule.id}`" for rule in RULES if number in rule.hazards]
 
 
-def _place(entry: Entry) -> tuple[int, str]:
-    return min(hazards(entry), default=len(HAZARDS) + 1), entry.name
-
-
-def _row(entry: Entry) -> str:
-    numbers = hazards(entry)
-    found = dict.fromkeys(rule for number in numbers for rule in rules(number))
-    cells = (
-        *(", ".join(map(str, numbers)), f"[{entry.title}]({entry.name}.json)", _sources(entry) or entry.found_by),
-        *(", ".join(found) or "-", *(ends(entry, name) for name in PROCEDURES)),
-    )
-    return f"| {' | '.join(cells)} |"
-
-
 def ends(entry: Entry, procedure: str) -> str:
     """How ``procedure`` may end in the entry's rehearsals; "-" without any."""
     found = [one for replay in entry.replays for one in replay.tries if one.procedure == procedure]
     return "; ".join(dict.fromkeys(" or ".join(one.ends) for one in found)) or "-"
 
 
-def _not_survived(entries: Sequence[Entry]) -> Iterator[str]:
-    """Entries in which the guarded procedure ends badly."""
-    for entry in entries:
-        for replay in entry.replays:
-            for one in replay.tries:
-                if one.procedure == "guarded" and BAD & set(one.ends):
-                    yield f"- {entry.title} ({', '.join(map(str, one.case.hits))}: {' or '.join(one.ends)})."
-
-
 def _sources(entry: Entry) -> str:
     """Links to issues and commits; hazards have a column of their own."""
-    return ", ".join(_linked(source) for source in entry.sources if not _HAZARD.fullmatch(source))
-
-
-def _linked(source: str) -> str:
-    issue, commit = _ISSUE.fullmatch(source), _COMMIT.fullmatch(source)
-    if issue is not None:
-        return f"[{source}](https://github.com/{issue['repository']}/issues/{issue['number']})"
-    if commit is not None:
-        return f"[{source}](https://github.com/openvswitch/ovs/commit/{commit['commit']})"
-    return source
+    links = []
+    for source in entry.sources:
+        if issue := _ISSUE.fullmatch(source):
+            links.append(f"[{source}](https://github.com/{issue['repository']}/issues/{issue['number']})")
+        elif commit := _COMMIT.fullmatch(source):
+            links.append(f"[{source}](https://github.com/openvswitch/ovs/commit/{commit['commit']})")
+        elif not _HAZARD.fullmatch(source):
+            links.append(source)
+    return ", ".join(links)

@@ -49,12 +49,20 @@ def typed_steps(steps: Iterable[Step], view: ClusterView) -> tuple[tuple[Command
 
 
 def typed_lines(steps: Iterable[Step], view: ClusterView) -> tuple[tuple[str, ...], ...]:
-    """The same as plain lines, each with what to look for as a comment."""
+    """What to type for each step as plain lines, each with what to look for as a comment."""
     steps = tuple(steps)
     is_page = _is_page(steps)
     found: list[tuple[str, ...]] = []
     for step, now in zip(steps, foreseen(steps, view), strict=True):
-        lines = _lines(step, now, is_page, first=not found)
+        lines, knows_label = step.commands(now), now.knows(Fact.LABEL) and now.knows(Fact.LABELLED)
+        if isinstance(step, Label | Unlabel) and not is_page and not knows_label:
+            lines = _relabelled(step, now)
+        elif not found and not is_page:  # the first step also asks for what the plan does not know
+            pods = len([pod for pod in now.pods_of(CENTRAL) if pod.active and pod.node is not None])
+            for database in () if now.knows(Fact.STORAGE) else DATABASES:
+                asked = in_each_pod(now.namespace, storage_line(now, database, "$p", Expression("$p")))
+                lines += (f"{asked}  # until each of {pods} lines ends with status: ok",)
+            lines += () if knows_label else (_having(now, [node.name for node in now.labelled()]),)
         found.append(tuple(_look_up(lines, view)))
     return tuple(found)
 
@@ -65,8 +73,9 @@ def undone(steps: Iterable[Step], view: ClusterView) -> tuple[str, ...]:
     is_page = _is_page(steps)
 
     def undo(step: Step, now: ClusterView) -> str:
-        looks = isinstance(step, Label | Unlabel) and not is_page and not view.knows(Fact.LABEL)
-        line = _taken_back(step) if looks else step.undo(now)  # type: ignore[arg-type]
+        line = step.undo(now)
+        if isinstance(step, Label | Unlabel) and not is_page and not view.knows(Fact.LABEL):
+            line = _label(step.node, isinstance(step, Unlabel))
         return clean("; ".join(_look_up([line], view)))
 
     return tuple(undo(step, now) for step, now in zip(steps, foreseen(steps, view), strict=True))
@@ -78,35 +87,17 @@ def _is_page(steps: Sequence[Step]) -> bool:
     return not any(isinstance(step, AwaitInOrder) for step in steps)
 
 
-def _lines(step: Step, now: ClusterView, is_page: bool, first: bool) -> tuple[str, ...]:
-    untold = not (now.knows(Fact.LABEL) and now.knows(Fact.LABELLED))
-    if isinstance(step, Label | Unlabel) and not is_page and untold:
-        return _relabelled(step, now)
-    if first and not is_page:
-        return (*step.commands(now), *_storage_asked(now), *_labelled(now))
-    return step.commands(now)
-
-
 def _typed(step: Step, line: str) -> CommandLine:
     command, comment = split_comment(line)
     comment = comment.removeprefix("and ")
-    hint = _by_hand(step, command, comment)
+    where = f"on {clean(node)}" if (node := typed_on(step, command)) else ""
+    where = comment if where and comment.startswith(f"{where}, ") else where  # it says more exactly where on the node
+    hint = ", ".join(filter(None, (where, condition(step))))
+    hint = hint or ("" if stays_as_typed(command) else "fill in what stands in <> first")
     until = "" if hint or comment.startswith(("longest Ready", "only ", "about ")) else comment.removeprefix("until ")
     if not until and not hint and _DELETION.match(command):
         until = "its replacement is Ready, and both databases are in order"
-    return CommandLine(
-        command.rstrip(), until, f"{hint} ({comment})" if hint and not typed_on(step, command) and comment else hint
-    )
-
-
-def _by_hand(step: Step, command: str, comment: str) -> str:
-    """``comment`` may say more exactly where on a node."""
-    node, when = typed_on(step, command), condition(step)
-    where = f"on {clean(node)}" if node else ""
-    if where or when:
-        exactly = comment if where and comment.startswith(f"{where}, ") else where
-        return ", ".join(part for part in (exactly, when) if part)
-    return "" if stays_as_typed(command) else "fill in what stands in <> first"
+    return CommandLine(command.rstrip(), until, f"{hint} ({comment})" if hint and not node and comment else hint)
 
 
 # -- what a plan does not know --------------------------------------------------------------------------------------
@@ -140,32 +131,9 @@ def _relabelled(step: Label | Unlabel, view: ClusterView) -> tuple[str, ...]:
     return typed, _having(view, names)
 
 
-def _labelled(view: ClusterView) -> tuple[str, ...]:
-    """A line that lists the nodes with the label, to be checked before any pod is restarted; nothing if the plan knows
-    them."""
-    told = view.knows(Fact.LABEL) and view.knows(Fact.LABELLED)
-    return () if told else (_having(view, [node.name for node in view.labelled()]),)
-
-
-def _storage_asked(view: ClusterView) -> tuple[str, ...]:
-    """Lines that ask every ovn-central pod for the state of its storage; nothing if the plan knows it."""
-    if view.knows(Fact.STORAGE):
-        return ()
-    total = len([pod for pod in view.pods_of(CENTRAL) if pod.active and pod.node is not None])
-    asked = (
-        in_each_pod(view.namespace, storage_line(view, database, "$p", Expression("$p"))) for database in DATABASES
-    )
-    return tuple(f"{line}  # until each of {total} lines ends with status: ok" for line in asked)
-
-
 def _having(view: ClusterView, names: Sequence[str]) -> str:
     chosen = word("=".join(view.label)) if view.knows(Fact.LABEL) else '"$(echo $label | tr " " ,)"'
     return f"kubectl get node -l {chosen} -o wide  # until only {clean(', '.join(names))} have it"
-
-
-def _taken_back(step: Label | Unlabel) -> str:
-    """The line that undoes the first one of :func:`_relabelled`."""
-    return _label(step.node, isinstance(step, Unlabel))
 
 
 def _label(node: str, added: bool) -> str:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
 from dataclasses import dataclass
 from functools import cache
 from importlib import resources
@@ -12,7 +11,7 @@ import jinja2
 from markupsafe import Markup
 
 from harness.cluster import DATABASES
-from harness.cluster.recording import Kind, Mark, Recording
+from harness.cluster.recording import Kind, Recording
 from harness.report.page.spacetime import diagrams
 from harness.report.page.svg import clock
 from harness.report.page.timeline import STALL, configurations, timeline
@@ -84,9 +83,9 @@ class Page:
 
 def render(page: Page) -> str:
     """The page as one HTML text: no script, nothing from elsewhere; style and pictures are inside."""
-    return _template().render(
-        page=page, style=_style(), sections=[_section(n, run) for n, run in enumerate(page.runs, 1)]
-    )
+    style = resources.files("harness.report.page").joinpath("templates/page.css").read_text("utf-8")
+    sections = [Section(number, run, tuple(map(_panel, run.shown))) for number, run in enumerate(page.runs, 1)]
+    return _template().render(page=page, style=Markup(style), sections=sections)  # the style has no text of users
 
 
 @dataclass(frozen=True, slots=True)
@@ -109,67 +108,39 @@ class Panel:
     tables: tuple[Table, ...]
 
 
-def _section(number: int, run: Run) -> Section:
-    return Section(number, run, tuple(_panel(shown) for shown in run.shown))
-
-
 def _panel(shown: Shown) -> Panel:
-    recording = shown.recording
-    return Panel(
-        shown,
-        timeline(recording),
-        tuple((str(database), picture) for database, picture in diagrams(recording)),
-        tuple(_story(recording.marks)),
-        tuple(table for table in (_members(recording), _leaders(recording), _client(recording)) if table.rows),
-    )
-
-
-def _story(marks: tuple[Mark, ...]) -> Iterator[tuple[str, str, str]]:
-    """(time, kind, words) of every mark; steps that took no time are one line."""
-    for (at, steps), told in groupby(marks, key=lambda mark: (mark.at, _is_step(mark))):
-        lines = list(told)
-        if steps and len(lines) > 2:
-            yield clock(at), lines[0].kind.value, clean(f"{lines[0].words} ... {lines[-1].words}")
+    recording, history = shown.recording, shown.recording.history
+    story = []  # (time, kind, words) of every mark; steps that took no time are one line
+    steps = {mark for mark in recording.marks if mark.words.startswith("step ") and " failed: " not in mark.words}
+    for (at, are_steps), told in groupby(recording.marks, lambda one: (one.at, one.kind is Kind.RUN and one in steps)):
+        marks = list(told)
+        if are_steps and len(marks) > 2:
+            story.append((clock(at), marks[0].kind.value, clean(f"{marks[0].words} ... {marks[-1].words}")))
         else:
-            yield from ((clock(at), mark.kind.value, clean(mark.words)) for mark in lines)
-
-
-def _is_step(mark: Mark) -> bool:
-    return mark.kind is Kind.RUN and mark.words.startswith("step ") and " failed: " not in mark.words
-
-
-def _members(recording: Recording) -> Table:
-    rows = []
+            story += [(clock(at), mark.kind.value, clean(mark.words)) for mark in marks]
+    members, leaders, stalls = (list[tuple[str, ...]]() for _ in range(3))
     for database in DATABASES:
         lanes = [lane for lane in recording.lanes if lane.database is database]
         for began, _, seen in configurations(lanes, recording.ended):
             names = ", ".join(recording.labels.get(host, host) for host in seen.members)
-            rows.append((str(database), clock(began), str(len(seen.members)), names))
-    return Table("Members, as the leader saw them", ("database", "from", "members", "nodes"), tuple(rows))
-
-
-def _leaders(recording: Recording) -> Table:
-    rows = [
-        (str(lane.database), seen.at, lane.node, str(seen.term), seen.sid)
-        for lane in recording.lanes
-        for before, seen in zip((None, *lane.seen), lane.seen, strict=False)
-        if seen.role == "leader" and (before is None or before.role != "leader" or before.term != seen.term)
-    ]
-    rows.sort(key=lambda row: row[:2])
-    told = tuple((database, clock(at), *rest) for database, at, *rest in rows)
-    return Table("Leaders", ("database", "from", "node", "term", "server"), told)
-
-
-def _client(recording: Recording) -> Table:
-    history = recording.history
-    rows: list[tuple[str, ...]] = []
-    if history is not None:
-        for database in DATABASES:
-            rows += [
-                (str(database), clock(began), f"{ended - began:.1f} s")
-                for began, ended in history.stalls(database, STALL)
-            ]
-    return Table("Times in which nothing was acknowledged", ("database", "from", "for"), tuple(rows))
+            members.append((str(database), clock(began), str(len(seen.members)), names))
+        elected = [
+            (seen, lane.node)
+            for lane in lanes
+            for before, seen in zip((None, *lane.seen), lane.seen, strict=False)
+            if seen.role == "leader" and (before is None or before.role != "leader" or before.term != seen.term)
+        ]
+        for seen, node in sorted(elected, key=lambda pair: pair[0].at):
+            leaders.append((str(database), clock(seen.at), node, str(seen.term), seen.sid))
+        for began, ended in history.stalls(database, STALL) if history is not None else ():
+            stalls.append((str(database), clock(began), f"{ended - began:.1f} s"))
+    tables = (
+        Table("Members, as the leader saw them", ("database", "from", "members", "nodes"), tuple(members)),
+        Table("Leaders", ("database", "from", "node", "term", "server"), tuple(leaders)),
+        Table("Times in which nothing was acknowledged", ("database", "from", "for"), tuple(stalls)),
+    )
+    messages = tuple((str(database), picture) for database, picture in diagrams(recording))
+    return Panel(shown, timeline(recording), messages, tuple(story), tuple(table for table in tables if table.rows))
 
 
 @cache
@@ -183,9 +154,3 @@ def _template() -> jinja2.Template:
     )
     environment.filters.update(clock=clock, said=said)
     return environment.get_template("page.html.j2")
-
-
-@cache
-def _style() -> Markup:
-    """The style sheet is ours, and has nothing of a reader's or a cluster's in it."""
-    return Markup(resources.files("harness.report.page").joinpath("templates/page.css").read_text("utf-8"))

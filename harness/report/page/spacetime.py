@@ -34,7 +34,8 @@ def _diagram(run: Recording, database: Database) -> Markup:
     met = [host for letter in letters for host in (letter.source, letter.target)]
     hosts = list(dict.fromkeys(h for h in (*known, *met) if h in met))
     column = {host: LEFT + APART * (0.5 + number) for number, host in enumerate(hosts)}
-    rows = _rows(letters, run.marks)
+    between = [mark for mark in run.marks if letters[0].at <= mark.at <= letters[-1].at and mark.kind is not Kind.RAFT]
+    rows: list[Letter | Mark] = sorted([*letters, *between], key=lambda row: row.at)
     height = HEAD + ROW * len(rows) + 10
     width = LEFT + APART * len(hosts)
     parts = [line(x, HEAD - 6, x, height, "world") for x in column.values()]
@@ -42,7 +43,11 @@ def _diagram(run: Recording, database: Database) -> Markup:
     for number, row in enumerate(rows):
         y = HEAD + ROW * (number + 0.5)
         parts.append(text(LEFT - 8, y + 4, f"{row.at:.3f} s", "small", text_anchor="end"))
-        parts.append(_arrow(row, column, y) if isinstance(row, Letter) else _across(row, width, y))
+        if isinstance(row, Letter):
+            parts.append(_arrow(row, column, y))
+        else:
+            across = line(LEFT, y, width, y, f"across {row.kind.value}")
+            parts.append(group(across, text(LEFT + 6, y - 3, row.words, f"words {row.kind.value}")))
     words = f"Messages between the servers of {database} around {letters[0].at:.1f} s to {letters[-1].at:.1f} s"
     return element(
         "svg",
@@ -54,13 +59,6 @@ def _diagram(run: Recording, database: Database) -> Markup:
         role="img",
         aria_label=words,
     )
-
-
-def _rows(letters: list[Letter], marks: tuple[Mark, ...]) -> list[Letter | Mark]:
-    """Messages, and what else happened between the first and the last of them."""
-    first, last = letters[0].at, letters[-1].at
-    between = [mark for mark in marks if first <= mark.at <= last and mark.kind is not Kind.RAFT]
-    return sorted([*letters, *between], key=lambda row: row.at)
 
 
 def _arrow(letter: Letter, column: dict[str, float], y: float) -> Markup:
@@ -77,10 +75,3 @@ def _arrow(letter: Letter, column: dict[str, float], y: float) -> Markup:
     middle = source + way * APART / 2
     label = text(middle, y - 4, letter.words + (" (held back)" if letter.held else ""), "words", text_anchor="middle")
     return group(body, tip, label)
-
-
-def _across(mark: Mark, width: float, y: float) -> Markup:
-    return group(
-        line(LEFT, y, width, y, f"across {mark.kind.value}"),
-        text(LEFT + 6, y - 3, mark.words, f"words {mark.kind.value}"),
-    )

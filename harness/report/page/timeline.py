@@ -31,8 +31,7 @@ ROLES = ("leader", "follower", "candidate", "joining", "leaving", "disconnected"
 
 def timeline(run: Recording) -> Markup:
     """The chart, as an ``svg`` element that scales with the page."""
-    chart = _Chart(run)
-    return chart.drawn()
+    return _Chart(run).drawn()
 
 
 class _Chart:
@@ -46,11 +45,32 @@ class _Chart:
         self._parts: list[Markup] = []
 
     def drawn(self) -> Markup:
-        self._steps()
-        self._faults()
+        bars = []
+        for step in self._run.steps:
+            left, right = self._x(step.started), self._x(step.ended if step.ended is not None else self._ended)
+            words = f"step {step.number}: {step.title}: {step.outcome}, {clock(step.started)}"
+            wide = max(right - left, 2.0)
+            bars.append(box(left, self._y, wide, BAR, f"step {step.outcome}", words))
+            if wide > GLYPHS * len(str(step.number)) + 4:
+                bars.append(text(left + wide / 2, self._y + 12, str(step.number), "on", text_anchor="middle"))
+        self._row("steps", *bars)
+        kinds = {Kind.FAULT: "fault", Kind.HANDS: "hands", Kind.BAD: "bad"}
+        flags = []
+        for mark in self._run.marks:
+            if mark.kind in kinds:
+                at = self._x(mark.at)
+                title = element("title", f"{clock(mark.at)} {mark.words}")
+                points = f"{at - 5:.1f},{self._y} {at + 5:.1f},{self._y} {at:.1f},{self._y + 11}"
+                flags.append(element("polygon", title, points=points, class_=kinds[mark.kind]))
+        if flags:
+            self._row("faults, and what broke", *flags)
         for database in DATABASES:
             self._database(database)
-        self._axis()
+        self._y += 4
+        ticks = [(self._x(at), clock(at)) for at in self._x.ticks()]
+        self._parts[:0] = [line(x, 4, x, self._y, "grid") for x, _ in ticks]
+        times = [text(x, self._y + 14, at, "small", text_anchor="middle") for x, at in ticks]
+        self._row("minutes:seconds", *times, class_="name small")
         words = f"Timeline of the run on {self._run.backend}: steps, faults, servers, margins and the client, by time"
         return element(
             "svg",
@@ -69,49 +89,25 @@ class _Chart:
         self._parts.append(group(label, *marks))
         self._y += height
 
-    def _steps(self) -> None:
-        bars = []
-        for step in self._run.steps:
-            left, right = self._x(step.started), self._x(step.ended if step.ended is not None else self._ended)
-            words = f"step {step.number}: {step.title}: {step.outcome}, {clock(step.started)}"
-            wide = max(right - left, 2.0)
-            bars.append(box(left, self._y, wide, BAR, f"step {step.outcome}", words))
-            if wide > GLYPHS * len(str(step.number)) + 4:
-                bars.append(text(left + wide / 2, self._y + 12, str(step.number), "on", text_anchor="middle"))
-        self._row("steps", *bars)
-
-    def _faults(self) -> None:
-        kinds = {Kind.FAULT: "fault", Kind.HANDS: "hands", Kind.BAD: "bad"}
-        flags = []
-        for mark in self._run.marks:
-            if mark.kind in kinds:
-                at = self._x(mark.at)
-                title = element("title", f"{clock(mark.at)} {mark.words}")
-                points = f"{at - 5:.1f},{self._y} {at + 5:.1f},{self._y} {at:.1f},{self._y + 11}"
-                flags.append(element("polygon", title, points=points, class_=kinds[mark.kind]))
-        if flags:
-            self._row("faults, and what broke", *flags)
-
     def _database(self, database: Database) -> None:
         lanes = [lane for lane in self._run.lanes if lane.database is database]
         if not lanes:
             return
         self._y += 8
         self._parts.append(line(0, self._y - 4, WIDTH, self._y - 4, "rule"))
-        self._row(f"{database}: members", *self._members(lanes), class_="name strong")
+        bars = []
+        for began, ended, seen in configurations(lanes, self._ended):
+            left, wide = self._x(began), self._x(ended) - self._x(began)
+            names = ", ".join(self._run.labels.get(host, host) for host in seen.members)
+            words = f"from {clock(began)}: {len(seen.members)} members: {names}"
+            bars.append(box(left, self._y, wide, BAR, "members", words))
+            if wide > 12:
+                bars.append(text(left + 4, self._y + 12, str(len(seen.members)), "on"))
+        self._row(f"{database}: members", *bars, class_="name strong")
         for lane in lanes:
             self._row(lane.node, *self._lane(lane))
         self._margin(database)
         self._client(database)
-
-    def _members(self, lanes: list[Lane]) -> Iterator[Markup]:
-        """The configuration as the leader of the highest term sees it."""
-        for began, ended, seen in configurations(lanes, self._ended):
-            left, wide = self._x(began), self._x(ended) - self._x(began)
-            names = ", ".join(self._run.labels.get(host, host) for host in seen.members)
-            yield box(left, self._y, wide, BAR, "members", f"from {clock(began)}: {len(seen.members)} members: {names}")
-            if wide > 12:
-                yield text(left + 4, self._y + 12, str(len(seen.members)), "on")
 
     def _lane(self, lane: Lane) -> Iterator[Markup]:
         for began, ended, seen in spans(lane.seen, self._ended):
@@ -140,17 +136,16 @@ class _Chart:
         for value in range(bottom, top + 1):
             marks.append(text(GUTTER - 4, zero - value * UNIT + 4, str(value), "small", text_anchor="end"))
         for began, ended, left_over in _steps_of([(m.at, m.servers) for m in line_of], self._ended):
-            if left_over is not None:
-                marks.append(self._level(began, ended, left_over, zero))
+            if left_over is None:
+                continue
+            left, height = self._x(began), abs(left_over) * UNIT
+            wide = max(self._x(ended) - left, 1.5)
+            if left_over < 0:
+                marks.append(box(left, zero, wide, height, "below", f"{clock(began)}: no majority"))
+            else:
+                words = f"{clock(began)}: {left_over} more may fail"
+                marks.append(box(left, zero - height - 1, wide, height + 2, f"above m{min(left_over, 2)}", words))
         self._row("may still fail", *marks, height=(top - bottom) * UNIT + 14)
-
-    def _level(self, began: float, ended: float, left_over: int, zero: float) -> Markup:
-        left, height = self._x(began), abs(left_over) * UNIT
-        wide = max(self._x(ended) - left, 1.5)
-        if left_over < 0:
-            return box(left, zero, wide, height, "below", f"{clock(began)}: no majority")
-        words = f"{clock(began)}: {left_over} more may fail"
-        return box(left, zero - height - 1, wide, height + 2, f"above m{min(left_over, 2)}", words)
 
     def _client(self, database: Database) -> None:
         history = self._run.history
@@ -167,16 +162,6 @@ class _Chart:
             if wide > GLYPHS * len(label) + 4:
                 marks.append(text(left + wide / 2, self._y + 12, label, "on", text_anchor="middle"))
         self._row("client's writes" if database is Database.NB else "seen in sb", *marks)
-
-    def _axis(self) -> None:
-        self._y += 4
-        marks: list[Markup] = []
-        for at in self._x.ticks():
-            x = self._x(at)
-            marks.append(line(x, 4, x, self._y, "grid"))
-            marks.append(text(x, self._y + 14, clock(at), "small", text_anchor="middle"))
-        self._parts[:0] = [mark for mark in marks if mark.startswith("<line")]
-        self._row("minutes:seconds", *[mark for mark in marks if not mark.startswith("<line")], class_="name small")
 
 
 QUIET = 60.0
