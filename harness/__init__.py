@@ -17,8 +17,8 @@ if TYPE_CHECKING:
     from harness.errors import BadInput, Inconclusive, NothingToDo, Refused, StepFailed
     from harness.evidence import Text, read_cluster
     from harness.executor import Executor
-    from harness.executors import connect as connect_cluster
     from harness.executors import create as create_cluster
+    from harness.executors.kube import connect as connect_cluster
     from harness.invariants import Monitor
     from harness.procedures.plan import Plan
     from harness.procedures.plan import load as plan_from_text
@@ -73,7 +73,7 @@ _HOMES = {
     "StepFailed": "harness.errors",
     "Tape": "harness.tape",
     "Text": "harness.evidence",
-    "connect_cluster": "harness.executors:connect",
+    "connect_cluster": "harness.executors.kube:connect",
     "create_cluster": "harness.executors:create",
     "diagnose": "harness.procedures.ways_out",
     "plan_from_text": "harness.procedures.plan:load",

@@ -3,14 +3,13 @@
 from __future__ import annotations
 
 from dataclasses import replace
-from typing import Any
 
 import click
 
 from harness.cluster import ClusterView
 from harness.commands import cluster, operate
 from harness.commands.help_text import SectionCommand
-from harness.commands.options import acceptance_options
+from harness.commands.options import ClusterOptions, acceptance_options
 from harness.commands.output import say
 from harness.commands.past_runs import describe, last_left, reverse, ways_on
 from harness.commands.resume import close, on_a_cluster
@@ -28,18 +27,26 @@ RESTS = "the cluster may be left as it is"
 @click.option("--back", is_flag=True, help="Go back to the members that there were before the run.")
 @acceptance_options
 @on_a_cluster
-def abort(context: click.Context, /, back: bool, accept_stall: bool, mend: bool, **values: Any) -> None:
+def abort(context: click.Context, /, back: bool, accept_stall: bool, mend: bool, **_: object) -> None:
     """Bring a run on a real cluster to its nearest safe point; with --back, undo it.
 
     A run that is under way, on whatever machine, is asked to stop there. One that was cut off is carried on until the
     cluster may be left as it is. A way back that was cut off is finished by the same command.
     """
-    if _ask_to_stop(values):
+    options = ClusterOptions.of(context.params)
+    with cluster.opened(options) as executor:
+        from harness.executors.kube import lease
+
+        holder = lease.read(executor.api, executor.installation.namespace)
+        if holder is not None and holder.at_work:
+            lease.ask_to_stop(executor.api, executor.installation.namespace, holder.run_id, user())
+    if holder is not None and holder.at_work:
+        say(f"asked to stop: {holder.words()}")
         more = "; when it has stopped: ovnswap abort --back" if back else ""
         say(f"it looks for this every 15 s, and stops at its next safe point: ovnswap status tells{more}")
         return
-    how = Run.of(context, values)
-    with operate.session(values, how) as work:
+    how = Run.of(context)
+    with operate.session(options, how) as work:
         record = last_left(work)
         goes_on = back and record.back
         does = "goes on with the way back" if goes_on else "undoes" if back else "brings to a safe point"
@@ -51,9 +58,11 @@ def abort(context: click.Context, /, back: bool, accept_stall: bool, mend: bool,
                 outcome = work.carry_out(wanted, patience=operate.SETTLES_IN, back=True)
             elif back:
                 outcome = _go_back(work, Wanted.of(record), replace(reverse(record, accept_stall), mend=mend))
-            if outcome is None and _rests(Wanted.of(record), work):
-                say(f"{RESTS}; {ways_on(record)}")
-                return
+            if outcome is None:  # if the cluster may be left at once, there is no plan to show and to agree to
+                plan = make(Wanted.of(record), now := work.executor.view(), work.executor.files)
+                if not plan.refusals and plan.may_rest(now):
+                    say(f"{RESTS}; {ways_on(record)}")
+                    return
             outcome = outcome or work.carry_out(
                 Wanted.of(record),
                 ends=lambda view, plan: plan.may_rest(view),
@@ -69,13 +78,6 @@ def abort(context: click.Context, /, back: bool, accept_stall: bool, mend: bool,
         say(f"{outcome.error.seen}; {ways_on(record)}")
         return
     conclude(context, outcome, how)
-
-
-def _rests(wanted: Wanted, work: operate.Session) -> bool:
-    """Whether the cluster may be left at once, so that there is no plan to show and to agree to."""
-    view = work.executor.view()
-    plan = make(wanted, view, work.executor.files)
-    return not plan.refusals and plan.may_rest(view)
 
 
 def _go_back(work: operate.Session, forward: Wanted, back: Wanted) -> Outcome:
@@ -107,17 +109,3 @@ def _is_allowed(wanted: Wanted, view: ClusterView, work: operate.Session) -> boo
         return True
     except OvnswapError:
         return False
-
-
-def _ask_to_stop(values: dict[str, Any]) -> bool:
-    """Whether a run is under way, which has been asked."""
-    with cluster.opened(values) as executor:
-        from harness.executors.kube import lease
-
-        where = executor.installation.namespace
-        holder = lease.read(executor.api, where)
-        if holder is None or not holder.at_work:
-            return False
-        lease.ask_to_stop(executor.api, where, holder.run_id, user())
-    say(f"asked to stop: {holder.words()}")
-    return True

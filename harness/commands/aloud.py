@@ -35,12 +35,8 @@ def aloud(backend: str) -> Iterator[LiveEvents | None]:
         yield None
         return
     with latest("the servers are started") as show:
-        yield LiveEvents(show or say, stays=show is None and _is_one_place())
-
-
-def _is_one_place() -> bool:
-    """Whether stdout and stderr go to the same file or terminal."""
-    try:
-        return os.path.sameopenfile(1, 2)
-    except OSError:  # one is closed
-        return False
+        try:
+            stays = show is None and os.path.sameopenfile(1, 2)
+        except OSError:  # stdout or stderr is closed
+            stays = False
+        yield LiveEvents(show or say, stays=stays)

@@ -3,22 +3,21 @@
 from __future__ import annotations
 
 from contextlib import closing
-from typing import Any
 
 import click
 
 from harness.cluster import DATABASES
-from harness.commands import operate, same_cluster, twin
+from harness.commands import labs, operate, same_cluster, snapshot, twin
 from harness.commands.asked import FileGroup, add_saved, add_verbs, lab_for
 from harness.commands.control import RunControl
-from harness.commands.options import files_argument, run_options, together
+from harness.commands.options import ClusterOptions, files_argument, run_options, together
 from harness.commands.output import say
 from harness.commands.plan_anew import plan_anew
 from harness.commands.run_options import Run, control_options, traces_options
 from harness.commands.running import Target, run
-from harness.commands.source import ClusterSource, say_assumptions
+from harness.commands.source import ClusterSource
 from harness.commands.traces import conclude, open_journal, record_of, reporter_of
-from harness.errors import BadInput, Inconclusive, Interrupted, OvnswapError, PlanStale, StepFailed, StoppedSafe
+from harness.errors import BadInput, Inconclusive, Interrupted, PlanStale, StepFailed, StoppedSafe
 from harness.executor import Executor
 from harness.procedures.plan import Plan
 from harness.procedures.wanted import Wanted
@@ -40,13 +39,13 @@ _options = together(files_argument, run_options, control_options, traces_options
 """The options of all subcommands."""
 
 
-def _apply(context: click.Context, wanted: Wanted, values: dict[str, Any], plan: Plan | None = None) -> None:
-    how = Run.of(context, values)
-    source = ClusterSource.of(context, values, changes=True)
+def _apply(context: click.Context, wanted: Wanted, plan: Plan | None = None, **_: object) -> None:
+    how = Run.of(context)
+    source = ClusterSource.of(context, changes=True)
     source.check_node(wanted.node if wanted.verb != "restore" else "")
     assert source.backend is not None, "Source.of saw to it"
     if source.is_cluster:
-        with operate.session(source.values, how) as work:
+        with operate.session(source.options, how) as work:
             outcome = work.carry_out(wanted, plan or _foreseen(source, wanted, work.executor))
         conclude(context, outcome, how)
         return
@@ -60,7 +59,7 @@ def _apply(context: click.Context, wanted: Wanted, values: dict[str, Any], plan:
     journal_path = how.journal_path(source.backend)
     with closing(open_journal(journal_path)) as journal:
         say(f"on: {where}; it is removed afterwards, so nothing asks for confirmation")
-        with source.lab(spec) as executor:
+        with labs.opened(source, spec) as executor:
             try:
                 made = plan_anew(wanted, plan, executor.view(), executor.files, in_lab=True)
             except PlanStale as stale:
@@ -75,8 +74,9 @@ def _apply(context: click.Context, wanted: Wanted, values: dict[str, Any], plan:
             lab = Target(executor, source.backend, where)
             reporter = reporter_of(made, control, view, journal_path)
             outcome = run(lab, made, journal, reporter, how.pace, control)
-    if outcome.error is not None:
-        _after_a_lab(outcome.error)
+    if isinstance(error := outcome.error, StepFailed | Inconclusive | Interrupted | StoppedSafe):
+        same_cluster.remember(same_cluster.real(ClusterOptions(kube_context="NAME")))
+        error.todo = f"this lab is gone; on a cluster: {error.todo}" if error.todo else "this lab is gone"
     say(f"journal: {journal_path}")
     conclude(context, outcome, how)
 
@@ -85,8 +85,8 @@ def _foreseen(source: ClusterSource, wanted: Wanted, executor: Executor) -> Plan
     """The plan for the cluster as the files tell it, if there are any. Raises PlanStale if they are of another one."""
     if not source.files:
         return None
-    told = source.read()
-    say_assumptions(told)
+    told = snapshot.read(source)
+    snapshot.say_assumptions(told)
     view = executor.view()
     for database in DATABASES:
         then, now = ({status.cluster_id for _, status in one.statuses(database)} for one in (told.view, view))
@@ -97,13 +97,6 @@ def _foreseen(source: ClusterSource, wanted: Wanted, executor: Executor) -> Plan
                 todo="name the cluster of the file, or collect the file from this one",
             )
     return plan_for(wanted, told.view, (told.files or {}).get)
-
-
-def _after_a_lab(error: OvnswapError) -> None:
-    """What to do next was meant for a cluster that is still there; say that this one is not."""
-    if isinstance(error, StepFailed | Inconclusive | Interrupted | StoppedSafe):
-        same_cluster.remember(same_cluster.real({"kube_context": "NAME"}))
-        error.todo = f"this lab is gone; on a cluster: {error.todo}" if error.todo else "this lab is gone"
 
 
 add_verbs(apply, _options, _apply)

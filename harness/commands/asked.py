@@ -3,21 +3,27 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
-from typing import Any
 
 import click
 
 from harness.cluster.backup_content import read_backup
 from harness.cluster.spec import ClusterSpec
 from harness.commands.node_names import members, others
-from harness.commands.options import Decorator, file_names, procedure_options, recovery_options, removal_options
+from harness.commands.options import (
+    Decorator,
+    Options,
+    file_names,
+    procedure_options,
+    recovery_options,
+    removal_options,
+)
 from harness.commands.textfiles import TextFiles, name_of, saved_plan
 from harness.commands.verbs import VerbGroup, check_subject
 from harness.errors import BadInput, reading
-from harness.procedures.plan import Plan, load
+from harness.procedures.plan import load
 from harness.procedures.wanted import Wanted
 
 _node = partial(click.argument, "node", metavar="NODE", shell_complete=members)
@@ -45,36 +51,46 @@ VERBS: dict[str, tuple[str, tuple[Decorator, ...]]] = {
     ),
     "recover": ("Build the databases anew when most members are lost. Takes the last copy.", (recovery_options,)),
 }
-"""What each does, and what it takes."""
+"""Each change's help, and its own arguments and options."""
 
 
-def add_verbs(
-    group: click.Group, options: Decorator, carry_out: Callable[[click.Context, Wanted, dict[str, Any]], None]
-) -> None:
-    """Give ``group`` a subcommand for each of :data:`VERBS`, which takes ``options`` besides."""
+@dataclass(frozen=True, slots=True)
+class ChangeOptions(Options):
+    """The nodes of a change, and how it is to be made."""
+
+    node: str = ""
+    spare: str | None = None
+    gone: tuple[str, ...] = ()
+    copy: str = ""
+    from_kubernetes: bool = False
+    procedure: str = "guarded"
+    accept_stall: bool = False
+    mend: bool = False
+    agents_at_once: int | None = None
+
+
+def add_verbs(group: click.Group, options: Decorator, carry_out: Callable[..., None]) -> None:
+    """Give ``group`` a subcommand for each of :data:`VERBS`, which takes ``options`` besides. ``carry_out`` gets the
+    context, the change that is wanted, and all options by their names."""
     for name, (words, own) in VERBS.items():
 
-        def command(context: click.Context, /, *, verb: str = name, **values: Any) -> None:
-            if verb == "replace" and not values["spare"]:
-                raise _no_spare(values["files"])
-            if verb == "replace" and Path(values["spare"]).suffix and Path(values["spare"]).is_file():
-                file = values["spare"]
-                raise BadInput(f"{file} is a file, and no new node is named", todo=f"--with NEW {file}")
-            if verb == "recover":
-                asked = recovery(values)
-            else:
-                asked = wanted(verb, values.pop("node"), values.pop("spare", None) or "", values)
-            carry_out(context, asked, values)
+        def command(context: click.Context, /, *, verb: str = name, files: tuple[str, ...], **_: object) -> None:
+            given = ChangeOptions.of(context.params)
+            spare = given.spare or ""
+            if verb == "replace" and not spare:  # a word behind OLD that names no file is most likely the new node
+                meant = [one for one in files if not Path(one).exists() and one not in ("with", "by", "to")]
+                todo = f"--with {meant[0] if meant else 'NEW'}; ovnswap status shows which nodes are no members"
+                raise BadInput("Missing option '--with'", todo=todo)
+            if verb == "replace" and Path(spare).suffix and Path(spare).is_file():
+                raise BadInput(f"{spare} is a file, and no new node is named", todo=f"--with NEW {spare}")
+            wanted = Wanted(given.procedure, verb, given.node or given.copy, spare, given.accept_stall, gone=given.gone)
+            at_once, leaves = given.agents_at_once or 0, given.from_kubernetes
+            wanted = replace(wanted, at_once=at_once, from_kubernetes=leaves, mend=given.mend)
+            carry_out(context, wanted, **context.params)
 
         for option in (click.pass_context, options, procedure_options, *reversed(own)):
             command = option(command)
         group.command(name, help=words)(command)
-
-
-def _no_spare(files: tuple[str, ...]) -> BadInput:
-    """A word behind OLD that names no file is most likely the new node."""
-    meant = next((one for one in files if not Path(one).exists() and one not in ("with", "by", "to")), "NEW")
-    return BadInput("Missing option '--with'", todo=f"--with {meant}; ovnswap status shows which nodes are no members")
 
 
 PLANS = (".json", ".yaml", ".yml")
@@ -82,7 +98,7 @@ PLANS = (".json", ".yaml", ".yml")
 
 
 class PlanGroup(VerbGroup):
-    """Its subcommand for a saved plan needs no verb: the plan has one."""
+    """A group of verbs that also takes a saved plan in place of a verb."""
 
     otherwise = "saved"
 
@@ -91,7 +107,7 @@ class PlanGroup(VerbGroup):
 
 
 class FileGroup(PlanGroup):
-    """The same, for a file of whatever name, and for ``-``. ``endings`` tell a name that was misspelt from a verb."""
+    """A :class:`PlanGroup` that takes any file, and ``-``. ``endings`` tell a misspelt file name from a verb."""
 
     endings: tuple[str, ...] = PLANS
 
@@ -101,37 +117,18 @@ class FileGroup(PlanGroup):
         return "/" in argument or argument.lower().endswith(self.endings) or Path(argument).is_file()
 
 
-def add_saved(
-    group: click.Group,
-    options: Decorator,
-    carry_out: Callable[[click.Context, Wanted, dict[str, Any], Plan], None],
-    words: str,
-) -> None:
+def add_saved(group: click.Group, options: Decorator, carry_out: Callable[..., None], words: str) -> None:
     """Give ``group``, a :class:`PlanGroup`, the subcommand for a saved plan; ``words`` are its help."""
 
-    def saved(context: click.Context, /, file: str, **values: Any) -> None:
+    def saved(context: click.Context, /, file: str, **values: object) -> None:
         text = TextFiles().read(file, "plan")
         check_subject(text, file, f"{group.name} remove|add|replace NODE")
         with reading(name_of(file)):
             plan = load(saved_plan(text), name_of(file))
-        carry_out(context, replace(Wanted.like(plan), saved=plan), values, plan)
+        carry_out(context, replace(Wanted.like(plan), saved=plan), plan=plan, **values)
 
     command = click.argument("file", metavar="PLAN.json")(options(click.pass_context(saved)))
     group.command("saved", help=words, hidden=True)(command)
-
-
-def recovery(values: dict[str, Any]) -> Wanted:
-    """From :func:`harness.commands.options.recovery_options` too, which are taken out of ``values``."""
-    gone, copy = values.pop("gone"), values.pop("copy")
-    return replace(wanted("recover", copy, "", values), gone=tuple(gone))
-
-
-def wanted(verb: str, node: str, spare: str, values: dict[str, Any]) -> Wanted:
-    """From :func:`harness.commands.options.procedure_options`, which are taken out of ``values``."""
-    given = ("procedure", "accept_stall", "agents_at_once", "mend")
-    procedure, stall, at_once, mend = (values.pop(name) for name in given)
-    leaves = values.pop("from_kubernetes", False)  # of ``remove`` alone
-    return Wanted(procedure, verb, node, spare, stall, at_once=at_once or 0, from_kubernetes=leaves, mend=mend)
 
 
 def lab_for(wanted: Wanted | None, spec: ClusterSpec) -> ClusterSpec:

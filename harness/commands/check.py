@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 import click
 
@@ -16,7 +16,8 @@ from harness.commands.options import files_argument, output_options, source_opti
 from harness.commands.output import check_writable, write
 from harness.commands.plan_anew import plan_anew, require_rehearsal
 from harness.commands.same_cluster import completed
-from harness.commands.source import ClusterSnapshot, ClusterSource, told
+from harness.commands.snapshot import ClusterSnapshot, look, told
+from harness.commands.source import ClusterSource
 from harness.diagnosis.conditions import between, storage
 from harness.errors import ExitCode, OvnswapError, PlanStale, Refused
 from harness.procedures.plan import Plan
@@ -59,28 +60,43 @@ _options = together(
 )
 
 
-def _check(context: click.Context, asked: Wanted, values: dict[str, Any], plan: Plan | None = None) -> None:
-    form, path, rehearsal = values.pop("form"), values.pop("path"), values.pop("rehearsal")
-    least = values.pop("at_least")
+def _check(
+    context: click.Context,
+    asked: Wanted,
+    form: str | None,
+    path: Path | None,
+    rehearsal: Path | None,
+    at_least: str,
+    plan: Plan | None = None,
+    **_: object,
+) -> None:
     check_writable(path)
-    source = ClusterSource.of(context, values, pipes=True)
+    source = ClusterSource.of(context, pipes=True)
     source.check_node(asked.node if asked.verb != "restore" else "")
     source.check_named()
-    busy = False
     if source.is_cluster:
-        with cluster.opened(source.values) as executor:
-            held = _lock(executor)
-            busy = held.verdict == REFUSED
+        with cluster.opened(source.options) as executor:
+            checks = _on_the_cluster(executor)
             found = ClusterSnapshot(executor.view(), cluster.words(executor))
             made = _planned(found.view, asked, plan, executor.files, executor.installation.uid)
-            checks = [_permissions(executor), held]
     else:
-        found, checks = source.look(), []
+        found, checks = look(source), []
         made = _planned(found.view, asked, plan, (found.files or {}).get)
-    checks += _plan(found.view, made)
+    if isinstance(made, PlanStale):
+        checks += [Check("PLAN", REFUSED, made.seen, made.why, made.todo)]
+    elif not made.refusals:
+        times = durations(made, found.view)
+        takes = f", about {spoken(times.total)}" if times.seconds else ""
+        worst = f"; servers that may fail at the worst moment: {lowest_line(made.forecast(found.view))}"
+        checks += [Check("PLAN", OK, f"{len(made.steps)} steps{takes}{worst}")]
+    checks += [one for one in made.checks if one.verdict != OK] if isinstance(made, Plan) else []
     rehearsed = "not rehearsed"
     if rehearsal is not None and isinstance(made, Plan):
-        checks.append(_rehearsed(made, rehearsal, least))
+        try:
+            tried = receipt.SPOKEN[require_rehearsal(made, rehearsal, at_least).tried]
+            checks += [Check("REHEARSAL", OK, f"{tried} was tried, and passed ({rehearsal})")]
+        except OvnswapError as error:
+            checks += [Check("REHEARSAL", REFUSED, error.seen, error.why, error.todo)]
         rehearsed = f"rehearsed: {checks[-1].seen}"
     goes = all(one.verdict != REFUSED for one in checks)
     digest = f"plan {made.digest}" if isinstance(made, Plan) else "no plan"
@@ -88,7 +104,9 @@ def _check(context: click.Context, asked: Wanted, values: dict[str, Any], plan: 
     if between.NOT_UNDERSTOOD.found(found.view):
         unsure += f"{' and' * bool(unsure)} if the line that is not understood means nothing bad"
     read = f"read {found.read_at:%Y-%m-%d %H:%M} UTC" if found.read_at else "read at a time that the text does not tell"
-    verdict = f"{f'GO{unsure}' if goes else 'NO-GO'}: {asked.words}; {_name(found)}, {read}"
+    ids = {db: one[1].cluster_id[:8] for db in DATABASES for one in found.view.statuses(db) if one[1].cluster_id}
+    name = ", ".join(f"{db} {one}" for db, one in ids.items()) or found.words  # the same for each file and kubeconfig
+    verdict = f"{f'GO{unsure}' if goes else 'NO-GO'}: {asked.words}; cluster {name}, {read}"
     todo = f"ovnswap apply {asked.typed}" if goes else ""
     if found.age and goes:
         verdict, todo = f"{found.age} ago: {verdict}", "run collect.sh again, and check what it writes"
@@ -97,57 +115,31 @@ def _check(context: click.Context, asked: Wanted, values: dict[str, Any], plan: 
         text = "\n".join([text, "", *told(found)])
     write(text, path, folds=form != "json")
     if not goes:
+        busy = any(one.id == "LOCK" and one.verdict == REFUSED for one in checks)
         context.exit(ExitCode.LOCKED if busy else ExitCode.REFUSED)
 
 
-def _name(found: ClusterSnapshot) -> str:
-    """The cluster by the ids of its databases, which are the same in each file and for each kubeconfig."""
-    ids = {db: status.cluster_id[:8] for db in DATABASES for _, status in found.view.statuses(db) if status.cluster_id}
-    return f"cluster {', '.join(f'{db} {one}' for db, one in ids.items()) or found.words}"
+def _on_the_cluster(executor: KubernetesExecutor) -> list[Check]:
+    """Whether the role allows a run, and nobody else holds the lock."""
+    from harness.executors.kube import lease
 
-
-def _permissions(executor: KubernetesExecutor) -> Check:
+    held = Check("LOCK", OK, "nobody works on this cluster")
+    holder = lease.read(executor.api, executor.installation.namespace)
+    if holder is not None and holder.at_work:
+        held = Check("LOCK", REFUSED, holder.words(), "two runs at once lose the majority", "wait for it")
     try:
         executor.require(*ROLES)
     except Refused as lacking:
-        return Check("PERMISSIONS", REFUSED, lacking.seen, lacking.why, lacking.todo)
-    return Check("PERMISSIONS", OK, "the role allows everything that a run may need")
+        return [Check("PERMISSIONS", REFUSED, lacking.seen, lacking.why, lacking.todo), held]
+    return [Check("PERMISSIONS", OK, "the role allows everything that a run may need"), held]
 
 
-def _lock(executor: KubernetesExecutor) -> Check:
-    from harness.executors.kube import lease
-
-    holder = lease.read(executor.api, executor.installation.namespace)
-    if holder is not None and holder.at_work:
-        return Check("LOCK", REFUSED, holder.words(), "two runs at once lose the majority", "wait for it")
-    return Check("LOCK", OK, "nobody works on this cluster")
-
-
-def _planned(view: ClusterView, asked: Wanted, plan: Plan | None, look: Look, uid: str = "") -> Plan | PlanStale:
+def _planned(view: ClusterView, asked: Wanted, plan: Plan | None, files: Look, uid: str = "") -> Plan | PlanStale:
     """The plan for the cluster as it is, or why it is not the one that was saved."""
     try:
-        return plan_anew(asked, plan, view, look, uid)
+        return plan_anew(asked, plan, view, files, uid)
     except PlanStale as stale:
         return stale
-
-
-def _plan(view: ClusterView, made: Plan | PlanStale) -> list[Check]:
-    """What the plan comes to, and what forbids it."""
-    if isinstance(made, PlanStale):
-        return [Check("PLAN", REFUSED, made.seen, made.why, made.todo)]
-    times = durations(made, view)
-    takes = f", about {spoken(times.total)}" if times.seconds else ""
-    worst = f"; servers that may fail at the worst moment: {lowest_line(made.forecast(view))}"
-    plan = [] if made.refusals else [Check("PLAN", OK, f"{len(made.steps)} steps{takes}{worst}")]
-    return [*plan, *(one for one in made.checks if one.verdict != OK)]
-
-
-def _rehearsed(plan: Plan, path: Path, least: str) -> Check:
-    try:
-        found = require_rehearsal(plan, path, least)
-    except OvnswapError as error:
-        return Check("REHEARSAL", REFUSED, error.seen, error.why, error.todo)
-    return Check("REHEARSAL", OK, f"{receipt.SPOKEN[found.tried]} was tried, and passed ({path})")
 
 
 add_verbs(check, _options, _check)

@@ -2,16 +2,17 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from harness import executors
 from harness.cluster import CENTRAL, ClusterView, NodeFiles
 from harness.commands import same_cluster
 from harness.commands.interrupts import undisturbed
-from harness.errors import BadInput
+from harness.commands.options import ClusterOptions
+from harness.executors import kube
 from harness.util.signals import held
 
 if TYPE_CHECKING:
@@ -25,16 +26,16 @@ LOOKED_INTO = 12
 
 @contextmanager
 def opened(
-    values: Mapping[str, Any], *, backups: Path | None = None, changes: bool = False
+    options: ClusterOptions, *, backups: Path | None = None, changes: bool = False
 ) -> Iterator[KubernetesExecutor]:
-    """The cluster that ``values`` name. ``changes``: short-lived pods may be made in it."""
+    """The cluster that ``options`` name. ``changes``: short-lived pods may be made in it."""
     load()
-    same_cluster.remember(same_cluster.real(values))
-    executor = executors.connect(
-        values["kubeconfig"],
-        values["kube_context"],
-        values["allow_cluster"],
-        namespace=values["namespace"],
+    same_cluster.remember(same_cluster.real(options))
+    executor = kube.connect(
+        options.kubeconfig,
+        options.kube_context,
+        options.allow_cluster,
+        namespace=options.namespace,
         backups=backups,
         may_create_pods=changes,
     )
@@ -47,9 +48,7 @@ def opened(
 
 def load() -> None:
     """Import what the backend needs. Raises :class:`BadInput`, with the line that installs it, if it is not there."""
-    reason = executors.unavailable("kube")
-    if reason is not None:
-        raise BadInput(f"backend kube can't run here: {reason}")
+    executors.require("kube")
     with held():
         executors.load("kube")
 

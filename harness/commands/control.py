@@ -1,4 +1,4 @@
-"""When a run stops, and where: at the next point where the cluster may be left, for whatever reason somebody has."""
+"""Stops a run at its next safe point: on a signal, on a condition, or because the operator says so."""
 
 from __future__ import annotations
 
@@ -124,17 +124,17 @@ class RunControl:
         return self._writes
 
     def see(self, view: ClusterView | None) -> None:
-        """Hear of the latest look."""
+        """Note the latest view of the cluster."""
         self._view = view
 
     def margins(self, values: Mapping[str, int]) -> None:
-        """Hear of a look at the cluster."""
+        """Note how many servers of each database may still fail."""
         gone = [name for name, value in values.items() if value < 0]
         if gone and self._conditions.no_majority:
             self.ask(f"{' and '.join(gone)} has no majority")
 
     def waits(self, client: Client) -> None:
-        """Hear of a client that writes."""
+        """Note how long the client's writes have waited."""
         if time.monotonic() - self._asked < ASK_CLIENT and not self._conditions.stall:
             return
         self._asked, history = time.monotonic(), client.history()
@@ -158,30 +158,24 @@ class RunControl:
         self.number = number
         self._resting = self._resting or self.plan.resting_points(view)
         if self._conditions.finding:
-            self._look_for_findings(view)
+            own = [target.address for target in (self.plan.old, self.plan.new) if target is not None]
+            found = {f"{one.check.id}: {one.check.seen}" for one in forbidding(view, own)}
+            new = sorted(found - self._known) if self._known is not None else []
+            self._known = (self._known or frozenset()) | found
+            if new:
+                self.ask(f"something new is wrong: {new[0]}")
         if self.ends is not None:
             return self.ends(view)
         resting = self._resting[number - 1] and all(view.leader(database) is not None for database in DATABASES)
         if number > self._until and resting:
             return f"step {self._until} was the last one wanted"
         if self._conditions.ask and not self.reason and not self.plan.steps[number - 1].read_only:
-            self._confirm(number, resting)
+            title = clean(self.plan.steps[number - 1].title)
+            place = "the cluster may be left here" if resting else "do not stop here"
+            question = f"step {number} of {len(self.plan.steps)}: {title} ({place}): go on?"
+            if not click.confirm(question, default=True, err=True):
+                self.ask("you said no")
         return self.reason if resting else ""
-
-    def _look_for_findings(self, view: ClusterView) -> None:
-        own = [target.address for target in (self.plan.old, self.plan.new) if target is not None]
-        found = {f"{one.check.id}: {one.check.seen}" for one in forbidding(view, own)}
-        new = sorted(found - self._known) if self._known is not None else []
-        self._known = (self._known or frozenset()) | found
-        if new:
-            self.ask(f"something new is wrong: {new[0]}")
-
-    def _confirm(self, number: int, resting: bool) -> None:
-        title = clean(self.plan.steps[number - 1].title)
-        place = "the cluster may be left here" if resting else "do not stop here"
-        question = f"step {number} of {len(self.plan.steps)}: {title} ({place}): go on?"
-        if not click.confirm(question, default=True, err=True):
-            self.ask("you said no")
 
 
 def _step_named(plan: Plan, words: str) -> int:

@@ -19,7 +19,7 @@ from harness.collect import is_cluster_file
 from harness.commands import programs, twin
 from harness.commands.at_least import at_least_option, enough
 from harness.commands.lint import check_alone, read_file, say_left_out
-from harness.commands.options import details_option, from_option, output_options, shared_option
+from harness.commands.options import ClusterOptions, details_option, from_option, output_options, shared_option
 from harness.commands.output import check_writable, say, write
 from harness.commands.programs import Program
 from harness.commands.rehearse import seconds_of
@@ -263,7 +263,9 @@ def _given(name: str, values: dict[str, Any], home: ClusterSpec | None) -> _Give
 
 def _where(values: dict[str, Any], home: ClusterSpec | None) -> ClusterSpec:
     """The cluster on which programs run: the files', or the usual one with a spare node."""
-    return home or replace(USUAL, members=values["members"] or 3, spares=1, versions=versions_of(values))
+    return home or replace(
+        USUAL, members=values["members"] or 3, spares=1, versions=versions_of(ClusterOptions.of(values))
+    )
 
 
 def _run_as_is(subjects: Sequence[str], values: dict[str, Any], form: str, path: Path | None) -> ExitCode:
@@ -305,7 +307,7 @@ def _run_controller(command: str, events: Sequence[str], values: dict[str, Any],
 
     controller = Controller(command, Path.cwd(), values["manifests"] and values["manifests"].absolute())
     budget = seconds_of(values["time_budget"]) if values["time_budget"] not in (None, "all") else None
-    where = _home(values) or replace(_where(values, None), versions=versions_of(values, TODAY))
+    where = _home(values) or replace(_where(values, None), versions=versions_of(ClusterOptions.of(values), TODAY))
     given = [(name, values[name]) for name in ("manifests", "members", "kubernetes", "kube_ovn", "ovs") if values[name]]
     given = [("controller", command), *given, *(("from", name) for name in values["froms"])]
     options = [word for name, value in given for word in (f"--{name.replace('_', '-')}", str(value))]
@@ -322,7 +324,7 @@ def _settings(values: dict[str, Any]) -> Settings:
     usual = FOR_MUTANTS if values["mutants"] else "all" if values["runs"] else BUDGET
     asked = values["time_budget"] or usual
     budget = None if asked == "all" else seconds_of(asked)
-    given = versions_of(values)
+    given = versions_of(ClusterOptions.of(values))
     directory = values["corpus"] or corpus_stage.beside()
     releases = (values[name] is not None for name in ("kubernetes", "kube_ovn", "ovs"))
     return Settings(
@@ -369,7 +371,7 @@ def _home(values: dict[str, Any]) -> ClusterSpec | None:
     if values["members"] or values["mutants"]:
         option = "--members" if values["members"] else "--mutants"
         raise BadInput(f"{option} has no effect with --from", why="the files say who there is", todo="leave it out")
-    found = twin.of(values["froms"], {**values, "node_ips": None, "namespace": None})
+    found = twin.of(values["froms"], ClusterOptions.of(values))
     say(f"on: labs like the cluster of {', '.join(map(name_of, values['froms']))}")
     if found.assumptions:
         say(f"assumed: {'; '.join(found.assumptions)}")

@@ -7,19 +7,18 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from dataclasses import replace as replace_fields
 from pathlib import Path
-from typing import Any
 
 import click
 
 from harness.cluster import ClusterView, NodeFiles
-from harness.cluster.run_record import DONE, STOPPED, RunRecord, utc_now
-from harness.commands import operate
+from harness.cluster.run_record import DONE, STOPPED, utc_now
+from harness.commands import operate, snapshot
 from harness.commands.asked import PlanGroup, add_saved, add_verbs
 from harness.commands.operate import check_release
 from harness.commands.options import files_argument, source_options, together
 from harness.commands.output import say
 from harness.commands.run_options import Run, control_options, traces_options
-from harness.commands.source import ClusterSource, say_assumptions
+from harness.commands.source import ClusterSource
 from harness.commands.traces import record_of
 from harness.errors import BadInput, NothingToDo, OvnswapError, PlanStale, Refused
 from harness.procedures.plan import Plan, safe_points
@@ -47,17 +46,17 @@ def guide() -> None:
 _options = together(files_argument, source_options, control_options, traces_options)
 
 
-def _guide(context: click.Context, asked: Wanted, values: dict[str, Any], plan: Plan | None = None) -> None:
-    how = Run.of(context, values)
-    source = ClusterSource.of(context, values)
+def _guide(context: click.Context, asked: Wanted, plan: Plan | None = None, **_: object) -> None:
+    how = Run.of(context)
+    source = ClusterSource.of(context)
     source.check_named()
     if source.is_cluster:
-        with operate.session(source.values, how) as work:
+        with operate.session(source.options, how) as work:
             executor = work.executor
             _Walk(asked, plan, lambda: (executor.view(), executor.files), work).go(how)
         return
-    found = source.look()
-    say_assumptions(found)
+    found = snapshot.look(source)
+    snapshot.say_assumptions(found)
 
     def look() -> tuple[ClusterView, Callable[[str], NodeFiles]]:
         files = found.files or {}
@@ -65,7 +64,7 @@ def _guide(context: click.Context, asked: Wanted, values: dict[str, Any], plan: 
 
     def read(path: str) -> None:
         nonlocal found
-        found = replace_fields(source, files=(path,), backend=None).read()
+        found = snapshot.read(replace_fields(source, files=(path,), backend=None))
 
     _Walk(asked, plan, look, read=read).go(how)
 
@@ -123,7 +122,12 @@ class _Walk:
             yield note
         finally:
             if lock.runs[-1:] == (record,):
-                lock.note(_left(record, plan, at))
+                number, step = at[-1]
+                done = number > len(plan.steps)
+                safe = done or number == 1 or safe_points(plan.steps)[number - 2]
+                words = f"{min(number, len(plan.steps))}/{len(plan.steps)} {step.title}"
+                state, said = (DONE, "") if done else (STOPPED, "the guide was left")
+                lock.note(replace_fields(record, state=state, ended=utc_now(), step=words, safe=safe, said=said))
 
     def _done(self, plan: Plan, number: int, step: Step) -> bool:
         """Stay at a step until it is done. False if the operator leaves."""
@@ -133,9 +137,14 @@ class _Walk:
             return True
         for line in step_lines(plan, number, view):
             say(line)
+        question = "FILE: what the cluster shows now (ovnswap collect)   s: skip   q: leave"
+        if step.unseen:
+            question = f"Enter: it is done   {'r: let it be run   ' * (self.work is not None)}q: leave"
+        elif self.work is not None:
+            question = "Enter: typed, look   r: let it be run   s: skip   q: leave"
         while True:
             try:
-                answer = click.prompt(self._question(step), default="", show_default=False, err=True).strip()
+                answer = click.prompt(question, default="", show_default=False, err=True).strip()
             except click.Abort:  # Ctrl-C, or nobody is there to answer
                 answer = "q"
             if answer == "q":
@@ -151,13 +160,6 @@ class _Walk:
                 return True
             say(f"not done yet: {clean(waits)}")
 
-    def _question(self, step: Step) -> str:
-        if step.unseen:
-            return f"Enter: it is done   {'r: let it be run   ' * (self.work is not None)}q: leave"
-        if self.work is not None:
-            return "Enter: typed, look   r: let it be run   s: skip   q: leave"
-        return "FILE: what the cluster shows now (ovnswap collect)   s: skip   q: leave"
-
     def _answered(self, answer: str, step: Step) -> bool:
         """Whether there is something new to look at."""
         try:
@@ -172,17 +174,6 @@ class _Walk:
             say(f"that did not work: {error}")
             return False
         return True
-
-
-def _left(record: RunRecord, plan: Plan, at: list[tuple[int, Step]]) -> RunRecord:
-    """The run as it is left: done, if its last step was reached."""
-    number, step = at[-1]
-    done = number > len(plan.steps)
-    safe = done or number == 1 or safe_points(plan.steps)[number - 2]
-    words = f"{min(number, len(plan.steps))}/{len(plan.steps)} {step.title}"
-    state = DONE if done else STOPPED
-    said = "" if done else "the guide was left"
-    return replace_fields(record, state=state, ended=utc_now(), step=words, safe=safe, said=said)
 
 
 add_verbs(guide, _options, _guide)

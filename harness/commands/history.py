@@ -2,16 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from contextlib import suppress
 from pathlib import Path
-from typing import Any
 
 import click
 
-from harness.cluster.run_record import DONE, RunRecord
+from harness.cluster.run_record import DONE
 from harness.commands import cluster
 from harness.commands.help_text import SectionCommand
-from harness.commands.options import cluster_options, output_options
+from harness.commands.options import ClusterOptions, cluster_options, output_options
 from harness.commands.output import check_writable, say, write
 from harness.commands.past_runs import last_record, read_events
 from harness.commands.run_options import state_directory
@@ -29,6 +28,7 @@ SHOWN = 20
 """Runs that are listed, the latest last."""
 
 HEAD = ("RUN", "STATE", "STEP", "WHAT")
+UNTOLD = {"verb": "run", "node": "of a node that its journal does not name"}
 
 
 @click.command(cls=SectionCommand)
@@ -41,7 +41,7 @@ HEAD = ("RUN", "STATE", "STEP", "WHAT")
 )
 @cluster_options
 @output_options("text", "json")
-def history(run: str | None, report: Path | None, form: str | None, path: Path | None, **values: Any) -> None:
+def history(run: str | None, report: Path | None, form: str | None, path: Path | None, **values: object) -> None:
     """Show the last runs; with --context also the runs that the cluster remembers, from all machines.
 
     With a RUN, or the path of its JOURNAL: its steps with the clock's time.
@@ -51,82 +51,48 @@ def history(run: str | None, report: Path | None, form: str | None, path: Path |
     if run is None:
         if report is not None:
             raise BadInput("--report needs a run", todo="ovnswap history RUN --report FILE.html")
-        _list(values, form, path)
+        _list(ClusterOptions.of(values), form, path)
         return
-    journal_file = _journal_of(run)
-    with reading(str(journal_file)):
-        _show(journal_file, report, form, path)
-
-
-def _show(journal_file: Path, report: Path | None, form: str | None, path: Path | None) -> None:
-    events, broken = read_events(journal_file)
-    if broken:
-        say(f"note: {broken} line{'s' * (broken > 1)} of {journal_file} are cut, and left out")
-    if report is not None:
-        write(render(past_page(events, journal_file)), report)
-    if form == "json":
-        write(data.dump({"apiVersion": API_VERSION, "kind": "Journal", "events": events}), path)
-    else:
-        write("\n".join(past_lines(events)), path)
-
-
-def _journal_of(run: str) -> Path:
-    """The file itself, or the journal of a run that is named. Raises :class:`BadInput` if there is none."""
-    named = Path(run)
-    if named.is_file():
-        return named
-    found = state_directory() / named.name / "journal.jsonl"
-    if "/" in run or not found.is_file():
+    journal_file = Path(run) if Path(run).is_file() or "/" in run else state_directory() / run / "journal.jsonl"
+    if not journal_file.is_file():
         seen = f"there is no journal of run {run} on this machine"
         raise BadInput(seen, todo="ovnswap history lists the runs; journals are where `apply` was typed")
-    return found
+    with reading(str(journal_file)):
+        events, broken = read_events(journal_file)
+        if broken:
+            say(f"note: {broken} line{'s' * (broken > 1)} of {journal_file} are cut, and left out")
+        if report is not None:
+            write(render(past_page(events, journal_file)), report)
+        if form == "json":
+            write(data.dump({"apiVersion": API_VERSION, "kind": "Journal", "events": events}), path)
+        else:
+            write("\n".join(past_lines(events)), path)
 
 
-def _list(values: dict[str, Any], form: str | None, path: Path | None) -> None:
-    found = {record.run_id: record for record in _here()}
-    if values["kube_context"]:
-        found |= {record.run_id: record for record in _on_cluster(values)}
+def _list(options: ClusterOptions, form: str | None, path: Path | None) -> None:
+    found = {}
+    for journal in sorted(state_directory().glob("*/journal.jsonl"), key=lambda one: one.stat().st_mtime)[-SHOWN:]:
+        with suppress(OSError):
+            if (record := last_record(read(journal)[0], journal, UNTOLD)) is not None:
+                found[record.run_id] = record
+    if options.kube_context:
+        with cluster.opened(options) as executor:
+            from harness.executors.kube import lease
+
+            found |= {one.run_id: one for one in lease.look(executor.api, executor.installation.namespace)[1]}
     records = sorted(found.values(), key=lambda record: record.began or record.run_id)[-SHOWN:]
     if form == "json":
         write(data.dump({"apiVersion": API_VERSION, "kind": "Runs", "items": [r.as_dict() for r in records]}), path)
     elif records:
-        write("\n".join(_table(records)), path)
+        head, *rows = columns((HEAD, *((clean(r.run_id), clean(r.state), clean(r.step) or "-", "") for r in records)))
+        lines = [head]
+        for record, row in zip(records, rows, strict=True):  # when and by whom stands below, to fit 80 columns
+            lines += wrapped(clean(record.words), row.ljust(head.index(HEAD[-1])))
+            by = f"by {record.who}@{record.host}" if record.host else ""
+            lines += ["  " + clean(", ".join(filter(None, (record.began, by, "in a lab" * in_a_lab(record.run_id)))))]
+        write("\n".join(lines), path)
         left = [record for record in records if record.state != DONE and record.run_id.startswith("kube-")]
-        if left and not values["kube_context"]:
+        if left and not options.kube_context:
             say("note: whether somebody has finished a run since, only the cluster knows: --context NAME")
     else:
         write("no run is known here; with --context NAME the cluster is asked", path)
-
-
-def _table(records: Sequence[RunRecord]) -> Iterator[str]:
-    """A row for each run, and below it when and by whom, within 80 columns."""
-    cells = ((clean(one.run_id), clean(one.state), clean(one.step) or "-", "") for one in records)
-    head, *rows = columns((HEAD, *cells))
-    yield head
-    for record, row in zip(records, rows, strict=True):
-        yield from wrapped(clean(record.words), row.ljust(head.index(HEAD[-1])))
-        by = f"by {record.who}@{record.host}" if record.host else ""
-        yield "  " + clean(", ".join(filter(None, (record.began, by, "in a lab" * in_a_lab(record.run_id)))))
-
-
-UNTOLD = {"verb": "run", "node": "of a node that its journal does not name"}
-
-
-def _here() -> list[RunRecord]:
-    """Runs whose journals are on this machine, and can be read."""
-    found = []
-    journals = sorted(state_directory().glob("*/journal.jsonl"), key=lambda one: one.stat().st_mtime)
-    for one in journals[-SHOWN:]:
-        try:
-            record = last_record(read(one)[0], one, UNTOLD)
-        except OSError:
-            continue
-        found += [record] if record is not None else []
-    return found
-
-
-def _on_cluster(values: dict[str, Any]) -> tuple[RunRecord, ...]:
-    with cluster.opened(values) as executor:
-        from harness.executors.kube import lease
-
-        return lease.look(executor.api, executor.installation.namespace)[1]

@@ -45,24 +45,18 @@ def init(directory: Path) -> None:
         "ci/gate.sh": shipped("ci/gate.sh").read_bytes(),
     }
     for name, text in files.items():
-        if _write(directory / name, text):
-            click.echo(f"written: {directory / name}")
+        path = directory / name
+        try:
+            path.parent.mkdir(parents=True, exist_ok=True)
+            with path.open("xb") as file:
+                file.write(text)
+            if path.suffix == ".sh":
+                path.chmod(0o755)
+        except FileExistsError:
+            say(f"kept as it is: {path}")
+        except OSError as error:
+            raise BadInput(f"can't write {path}: {error.strerror or error}", todo="name another directory") from None
         else:
-            say(f"kept as it is: {directory / name}")
+            click.echo(f"written: {path}")
     click.echo("next: pytest scenarios/   (pip install pytest)")
     click.echo(f"      put your runbooks into runbooks/, and say in {WORKFLOW} where CI gets ovnswap from")
-
-
-def _write(path: Path, text: bytes) -> bool:
-    """Make the file, if there is none; returns whether it did. Raises :class:`BadInput` if that can't be done."""
-    try:
-        path.parent.mkdir(parents=True, exist_ok=True)
-        with path.open("xb") as file:
-            file.write(text)
-        if path.suffix == ".sh":
-            path.chmod(0o755)
-    except FileExistsError:
-        return False
-    except OSError as error:
-        raise BadInput(f"can't write {path}: {error.strerror or error}", todo="name another directory") from None
-    return True

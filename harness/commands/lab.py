@@ -13,7 +13,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import closing, contextmanager, suppress
 from dataclasses import replace
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, cast
+from typing import cast
 
 import click
 from click.core import ParameterSource
@@ -28,9 +28,6 @@ from harness.errors import BadInput, ExitCode
 from harness.executor import LabExecutor
 from harness.util import extras
 from harness.util.signals import held
-
-if TYPE_CHECKING:
-    from harness.lab_api.server import ApiServer
 
 COMMAND = "harness.lab.command"
 """In the ``meta`` of click's context: what stands behind ``--``."""
@@ -59,19 +56,15 @@ class _LabGroup(SectionGroup):
         if "--" in args:
             at = args.index("--")
             ctx.meta[COMMAND], args = args[at + 1 :], args[:at]
-        return super().parse_args(ctx, self._with_files(args))
-
-    def _with_files(self, args: list[str]) -> list[str]:
-        """Files that stand among the options belong to ``--from``."""
         valued = {name for one in self.params if isinstance(one, click.Option) and not one.is_flag for name in one.opts}
         found: list[str] = []
         for word in args:
             before = found[-1] if found else ""
             is_value = before in valued and (before != "--game-day" or word.isdigit())
             if not is_value and word not in self.commands and Path(word).is_file():
-                found.append("--from")
+                found.append("--from")  # a file among the options
             found.append(word)
-        return found
+        return super().parse_args(ctx, found)
 
     def resolve_command(
         self, ctx: click.Context, args: list[str]
@@ -107,7 +100,7 @@ class _LabGroup(SectionGroup):
 @click.option("--exit-code", "judged", is_flag=True, help="End with 1 if the cluster is not in order at the end.")
 @click.pass_context
 def lab(
-    context: click.Context, /, speed: float, game_day: int | None, report: Path | None, judged: bool, **values: Any
+    context: click.Context, /, speed: float, game_day: int | None, report: Path | None, judged: bool, **_: object
 ) -> None:
     """Practise on a simulated cluster, or on real servers, with your own kubectl.
 
@@ -115,43 +108,52 @@ def lab(
     that, and ends with its exit code. The lab listens on 127.0.0.1, and is gone afterwards. On leaving it says what
     became of the cluster: whether writes were lost or had to wait, and how close it was.
 
-    `ovnswap lab status --watch` in another terminal shows it live, `ovnswap lab fault KIND NODE` hurts it,
+    `ovnswap lab status --watch` in another terminal shows it live, `ovnswap lab fault KIND NODE` causes a fault,
     `ovnswap lab event` replaces machines.
     """
     if context.invoked_subcommand is not None:
         return
     with held():
         from harness.cluster.spec import TODAY
-        from harness.commands import twin
+        from harness.commands import labs, twin
         from harness.commands.run_options import typed
         from harness.commands.source import CALM, ClusterSource
-    source = ClusterSource.of(context, values, changes=True)
+    source = ClusterSource.of(context, changes=True)
     if source.backend not in BACKENDS:
         raise BadInput(f"there is no lab of the backend {source.backend}", todo="--backend sim, or ovsdb")
     if source.backend == "ovsdb":
-        speed = _speed_of_real_time(context, speed, values["time_scale"])
-        source = replace(source, values={**source.values, "time_scale": 1 / speed})
+        of_speed, of_scale = map(context.get_parameter_source, ("speed", "time_scale"))
+        if of_speed is of_scale is ParameterSource.COMMANDLINE:
+            why = "cluster seconds in one second, and seconds for one cluster second"
+            raise BadInput("--speed and --time-scale say the same thing", why=why, todo="leave one of them out")
+        if of_speed is not ParameterSource.COMMANDLINE and of_scale is not ParameterSource.DEFAULT:
+            speed = 1 / source.options.time_scale
+        source = replace(source, options=replace(source.options, time_scale=1 / speed))
     command: Sequence[str] = context.meta.get(COMMAND, ())
     if COMMAND in context.meta and not command:
         raise BadInput("there is no command behind --", todo="ovnswap lab -- kubectl get node")
     check_writable(report)
-    _check_packages()
+    if missing := [name for name in NEEDS if importlib.util.find_spec(name) is None]:
+        raise BadInput(f"a lab needs the package {missing[0]}", todo=extras.install("lab"))
     if shutil.which("kubectl") is None:
         say("note: kubectl is not here; Debian has it in the package kubernetes-client")
-    is_open = source.unnamed and not (values["kubernetes"] or values["kube_ovn"] or game_day)
+    is_open = source.unnamed and not (source.options.kubernetes or source.options.kube_ovn or game_day)
     if game_day == 0:
         game_day = context.params["game_day"] = int.from_bytes(os.urandom(2), "big") + 1
     again = shlex.split(typed(context))
     if is_open:  # a seed's game day stays the same in later releases, whose installations of today are others
         today = {"kubernetes": ".".join(map(str, TODAY.kubernetes)), "kube_ovn": TODAY.kube_ovn, "ovs": TODAY.ovs}
-        source = replace(source, values={**source.values, **today})
+        source = replace(
+            source,
+            options=replace(source.options, kubernetes=today["kubernetes"], kube_ovn=TODAY.kube_ovn, ovs=TODAY.ovs),
+        )
         again += ["--kubernetes", today["kubernetes"], "--kube-ovn", TODAY.kube_ovn, "--ovs", TODAY.ovs]
     again += ["--", *command] if command else []
     where = source.words()
     if game_day is not None:
         where = f"{where.removesuffix(CALM)}game day: something will go wrong"
     spec = twin.lab_of(context, source)
-    with source.lab(spec) as cluster:
+    with labs.opened(source, spec) as cluster:
         code, is_well = _practise(cluster, where, command, speed, game_day, report, shlex.join(again))
     context.exit(code or (ExitCode.FAILED if judged and not is_well else ExitCode.OK))
 
@@ -173,7 +175,7 @@ def status(watch: bool) -> None:
 @click.argument("kind")
 @click.argument("nodes", nargs=-1, metavar="[NODE]...")
 def fault(kind: str, nodes: tuple[str, ...]) -> None:
-    """Hurt the lab that runs: crash, node-down, node-up, pause, partition, heal and others (`ovnswap rehearse -h`)."""
+    """Cause a fault in the lab: crash, node-down, node-up, pause, partition, heal, and others."""
     with held():
         from harness.lab_api import remote
     changed = remote.ask(remote.running(os.environ), "fault", {"fault": kind, "nodes": nodes})["changed"]
@@ -233,17 +235,6 @@ def _watch(look: Callable[[], list[str]]) -> None:
         time.sleep(AGAIN)
 
 
-def _speed_of_real_time(context: click.Context, speed: float, time_scale: float) -> float:
-    """How fast real servers are to go, which ``--time-scale`` says the other way round. Raises :class:`BadInput` if
-    both are typed."""
-    asked = {name: context.get_parameter_source(name) for name in ("speed", "time_scale")}
-    typed = [name for name, source in asked.items() if source is ParameterSource.COMMANDLINE]
-    if len(typed) > 1:
-        why = "cluster seconds in one second, and seconds for one cluster second"
-        raise BadInput("--speed and --time-scale say the same thing", why=why, todo="leave one of them out")
-    return speed if typed == ["speed"] or asked["time_scale"] is ParameterSource.DEFAULT else 1 / time_scale
-
-
 def _practise(
     lab: LabExecutor,
     where: str,
@@ -258,7 +249,7 @@ def _practise(
     with held():
         from harness.console.cluster import LabCluster
         from harness.lab_api import practice, surroundings, verdict
-        from harness.lab_api.server import ApiServer
+        from harness.lab_api.server import NAME, ApiServer
         from harness.report.page import render
     lab = cast(LabCluster, lab)  # as both of BACKENDS are
     practice.prepare(lab)
@@ -268,14 +259,18 @@ def _practise(
         if game_day is not None:
             server.do(lambda: books.surprise_by(game_day))
         say(f"on: {where}; it is removed when you leave")
-        identity = server.identity()
-        environment = surroundings.environment(folder, speed, os.environ) | _named(identity)
+        # ovnswap's own commands are about the lab, whatever cluster was named outside. Empty means unset.
+        own = {"BACKEND": "kube", "CONTEXT": NAME, "KUBECONFIG": "", "NAMESPACE": ""}
+        own["ALLOW_CLUSTER"] = server.identity()
+        environment = surroundings.environment(folder, speed, os.environ)
+        environment |= {f"OVNSWAP_{name}": value for name, value in own.items()}
         code = _run(command or _shell(folder, environment), environment)
         typed = [verdict.line(server.cluster_time(one.at), one.words) for one in surroundings.typed(folder)]
         changes = server.do(lambda: bool(server.asked or lab.fired()))
         server.close()
         judged = books.end()
-        _tell_unknown(server)
+        for what in server.unknown:
+            say(f"note: not in this lab: {what}")
     if changes or not command:
         for text in verdict.lines(judged, typed, verdict.by_programs(server.asked)):
             say(text)
@@ -288,22 +283,6 @@ def _practise(
         except BadInput as error:
             say(f"note: {error.seen}")
     return code, judged.recording.verdict == "done"
-
-
-def _check_packages() -> None:
-    """Raises :class:`BadInput` if one is missing."""
-    missing = [name for name in NEEDS if importlib.util.find_spec(name) is None]
-    if missing:
-        raise BadInput(f"a lab needs the package {missing[0]}", todo=extras.install("lab"))
-
-
-def _named(identity: str) -> dict[str, str]:
-    """The variables with which ovnswap's own commands are about the lab, whatever cluster was named outside. An empty
-    one counts as none, and KUBECONFIG is the lab's."""
-    from harness.lab_api.server import NAME
-
-    found = {"BACKEND": "kube", "CONTEXT": NAME, "ALLOW_CLUSTER": identity, "KUBECONFIG": "", "NAMESPACE": ""}
-    return {f"OVNSWAP_{name}": value for name, value in found.items()}
 
 
 def _shell(folder: Path, environment: Mapping[str, str]) -> list[str]:
@@ -331,19 +310,12 @@ def _run(command: Sequence[str], environment: Mapping[str, str]) -> int:
         except OSError as error:
             raise BadInput(f"can't run {command[0]}: {error.strerror}", todo="name a program behind --") from None
         finally:
-            if running is not None:
-                _end(running)
+            for number in (signal.SIGTERM, signal.SIGHUP, signal.SIGKILL):  # an interactive shell heeds only SIGHUP
+                if running is not None and running.poll() is None:
+                    running.send_signal(number)
+                    with suppress(subprocess.TimeoutExpired):
+                        running.wait(HEEDS)
     return code if code >= 0 else 128 - code
-
-
-def _end(running: subprocess.Popen[bytes]) -> None:
-    """An interactive shell heeds SIGHUP alone, and passes it on to the processes that run in it. A process that heeds
-    nothing is killed."""
-    for number in (signal.SIGTERM, signal.SIGHUP, signal.SIGKILL):
-        if running.poll() is None:
-            running.send_signal(number)
-            with suppress(subprocess.TimeoutExpired):
-                running.wait(HEEDS)
 
 
 @contextmanager
@@ -355,9 +327,3 @@ def _postponed(*numbers: signal.Signals) -> Iterator[None]:
         yield
     for number in heard:
         signal.raise_signal(number)
-
-
-def _tell_unknown(server: ApiServer) -> None:
-    """What was asked for and could not be had: not a word of the runbook's."""
-    for what in server.unknown:
-        say(f"note: not in this lab: {what}")

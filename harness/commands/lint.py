@@ -14,10 +14,12 @@ from harness import executors, runbook
 from harness.cluster import ClusterView
 from harness.cluster.spec import ClusterSpec
 from harness.commands import programs
+from harness.commands.labs import opened
 from harness.commands.options import files_argument, output_options, source_options
 from harness.commands.output import check_writable, say, write
 from harness.commands.runbooks import lab_for
-from harness.commands.source import ClusterSource, say_assumptions
+from harness.commands.snapshot import look, say_assumptions
+from harness.commands.source import ClusterSource
 from harness.commands.verbs import check_subject
 from harness.errors import BadInput, ExitCode, reading
 from harness.gate.subject import Subject, as_book, other_member_leads
@@ -88,7 +90,7 @@ def _on_labs(
         own = spec.nodes == one.spec.nodes
         words = f"sim, a simulated cluster as {name} has it: {one.words()}" if own else source.words()
         say(f"for: {words}; for a cluster of yours: ovnswap collect -h")
-        with source.lab(spec) as lab:
+        with opened(source, spec) as lab:
             view = lab.view()
         books = runbook.read(content, name, view, node or (one.node if own else ""), lab=True, verb=one.verb)
         found.append((next(book for book in books if book.line == one.line), view))
@@ -99,7 +101,7 @@ def _on(
     source: ClusterSource, content: bytes, name: str, node: str, verb: str | None
 ) -> list[tuple[Runbook, ClusterView]]:
     """All procedures on the cluster that the options name."""
-    cluster = source.look()
+    cluster = look(source)
     say_assumptions(cluster)
     if verb is None:
         check_alone(content, name, cluster.view.label[0])
@@ -130,7 +132,7 @@ def lint(context: click.Context, /, file: str, node: str, verb: str | None, stri
     check_writable(path)
     content = read_file(file)
     check_subject(content, file, "lint RUNBOOK")
-    source = ClusterSource.of(context, values)
+    source = ClusterSource.of(context)
     say_left_out(content, file)
     with reading(file):
         books, found = _read_or_run(context, source, content, file, node, verb)

@@ -2,13 +2,11 @@
 
 from __future__ import annotations
 
-from typing import Any
-
 import click
 
 from harness.commands import cluster
 from harness.commands.help_text import SectionGroup
-from harness.commands.options import kubeconfig_options, namespace_option, together
+from harness.commands.options import ClusterOptions, kubeconfig_options, namespace_option, together
 from harness.commands.output import say, write
 
 
@@ -26,9 +24,9 @@ _options = together(kubeconfig_options, namespace_option)
 
 @lock.command()
 @_options
-def show(**values: Any) -> None:
+def show(**values: object) -> None:
     """Say who holds the lock, on which host, at which step."""
-    with cluster.opened(values) as executor:
+    with cluster.opened(ClusterOptions.of(values)) as executor:
         from harness.executors.kube import lease
 
         holder = lease.read(executor.api, executor.installation.namespace)
@@ -38,9 +36,9 @@ def show(**values: Any) -> None:
 @lock.command()
 @click.option("--run-id", required=True, metavar="ID", help="The run that holds it, as `ovnswap lock show` says.")
 @_options
-def release(run_id: str, **values: Any) -> None:
+def release(run_id: str, **values: object) -> None:
     """Take the lock from a run that is dead. Its next change, should it live, is refused."""
-    with cluster.opened(values) as executor:
+    with cluster.opened(ClusterOptions.of(values)) as executor:
         from harness.executors.kube import lease
 
         holder = lease.release(executor.api, executor.installation.namespace, run_id)

@@ -29,21 +29,22 @@ def _nodes(context: click.Context) -> dict[str, bool]:
     """Whether each node is a member, by its name. Nothing if the cluster can't be read: a shell has no place for an
     error. A real cluster is asked only if it is named twice, as for any command, and none of its pods is entered."""
     from harness.cluster import CENTRAL
+    from harness.commands.options import ClusterOptions
     from harness.commands.textfiles import TextFiles
     from harness.evidence import Text, read_cluster
 
     line = split_arg_string(os.environ.get("COMP_WORDS", ""))  # click leaves out what stands behind the cursor
     behind = [word.partition("=")[2] or word for word in line[1:] if word.partition("=")[2] or word[:1] != "-"]
-    values = context.params
-    named = [*(values.get("froms") or ()), *(values.get("files") or ()), *behind]
-    files = [name for name in dict.fromkeys(named) if os.path.isfile(name) and Path(name) != values.get("path")]
+    options = ClusterOptions.of({name: value for name, value in context.params.items() if value is not None})
+    named = [*options.froms, *options.files, *behind]
+    files = [name for name in dict.fromkeys(named) if os.path.isfile(name) and Path(name) != context.params.get("path")]
     with suppress(OvnswapError, ImportError):
-        if values.get("backend") == "kube":
+        if options.backend == "kube":
             from harness.executors.kube import discovery
             from harness.executors.kube.executor import open_api
 
-            api, uid = open_api(values["kubeconfig"], values["kube_context"], values["allow_cluster"])
-            key, value = discovery.find(api, uid, values["namespace"]).label
+            api, uid = open_api(options.kubeconfig, options.kube_context, options.allow_cluster)
+            key, value = discovery.find(api, uid, options.namespace).label
             found = (node["metadata"] for node in api.read("core", "list_node")["items"])
             return {meta["name"]: meta.get("labels", {}).get(key) == value for meta in found}
         view = read_cluster([Text(name, TextFiles().read(name, "")) for name in files or [USUAL_FILE]]).view

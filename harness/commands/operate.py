@@ -7,7 +7,7 @@ import sys
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import closing, contextmanager
 from dataclasses import replace
-from typing import TYPE_CHECKING, Any, cast
+from typing import TYPE_CHECKING, cast
 
 import click
 
@@ -17,13 +17,14 @@ from harness.cluster.run_record import DONE, STOPPED, RunRecord
 from harness.commands import cluster
 from harness.commands.control import RunControl, gently
 from harness.commands.dry_run import try_out
+from harness.commands.options import ClusterOptions
 from harness.commands.output import say, write
 from harness.commands.plan_anew import plan_anew, require_rehearsal
 from harness.commands.run_options import Run
 from harness.commands.running import Target, run
 from harness.commands.traces import RunJournal, open_journal, record_of, reporter_of
 from harness.diagnosis import forbidding, plan_checks
-from harness.errors import BadInput, ExitCode, Interrupted, OvnswapError, Refused, StoppedSafe
+from harness.errors import BadInput, ExitCode, Interrupted, Refused, StoppedSafe
 from harness.executor import LabExecutor, Reply
 from harness.procedures.plan import Plan
 from harness.procedures.plan_diagnosis import label_of_others
@@ -125,7 +126,13 @@ class Session:
 
     def _run(self, plan: Plan, control: RunControl, reporter: Reporter, quiet: bool) -> Outcome:
         """Run the plan and judge the end state; ``quiet``: without a client that writes."""
-        writes = _client(self.executor, self.lock)
+        from harness.executors.kube import ovsdb_commands, pod_exec
+
+        def run_in(pod: str, command: Sequence[str], seconds: float) -> Reply:
+            place = pod_exec.Place(self.executor.installation.namespace, pod, self.executor.installation.container)
+            return ovsdb_commands.reply(pod_exec.run(self.executor.api, place, command, seconds))
+
+        writes = ClusterWrites(cast(LabExecutor, self.executor), self.lock.run_id, run_in, self.lock.check)
         lab = Target(cast(LabExecutor, self.executor) if quiet else writes, "kube", self.where)
         try:
             return run(lab, plan, self._journal, reporter, self._how.pace, control)
@@ -144,7 +151,10 @@ class Session:
                 require_rehearsal(made, self._how.rehearsal)
             check_release(made, view)
             if self._how.dry_run is not None:
-                self._try_out(made)
+                checks = try_out(self.executor, made)
+                write(checklist(checks), None)
+                wrong = any(check.verdict == preflight.REFUSED for check in checks)
+                raise click.exceptions.Exit(ExitCode.REFUSED if wrong else ExitCode.OK)
             control = RunControl(made, self._how.conditions, say)
             # What a run that was cut off has left apart is what its rest mends: no warning, and nothing to type.
             shown = [check for check in made.checks if not patience or check.id != "DRIFT"]
@@ -152,13 +162,6 @@ class Session:
             if not patience or made.refusals or self._planned(wanted, saved, patience)[1].digest == made.digest:
                 return view, made, control
             say("the cluster has changed meanwhile: the plan is made anew")
-
-    def _try_out(self, plan: Plan) -> None:
-        """End the command with what the API server says to the plan's patches."""
-        checks = try_out(self.executor, plan)
-        write(checklist(checks), None)
-        wrong = any(check.verdict == preflight.REFUSED for check in checks)
-        raise click.exceptions.Exit(ExitCode.REFUSED if wrong else ExitCode.OK)
 
     def _planned(self, wanted: Wanted, saved: Plan | None, patience: float) -> tuple[ClusterView, Plan]:
         deadline, told = self.executor.now() + patience, False
@@ -175,12 +178,12 @@ class Session:
 
 
 @contextmanager
-def session(values: Mapping[str, Any], how: Run) -> Iterator[Session]:
+def session(options: ClusterOptions, how: Run) -> Iterator[Session]:
     """See that the whole run is allowed, and keep everybody else off the cluster meanwhile."""
     path = how.journal_path("kube")
     with (
         closing(open_journal(path)) as journal,
-        cluster.opened(values, backups=how.backups or path.parent / "backups", changes=True) as executor,
+        cluster.opened(options, backups=how.backups or path.parent / "backups", changes=True) as executor,
     ):
         say(f"on: {cluster.words(executor)}")
         yield Session(executor, prepare(executor, how.run_id("kube")), journal, how)
@@ -249,31 +252,15 @@ def confirm(plan: Plan, executor: KubernetesExecutor, yes: bool, until: str = ""
         raise Interrupted("not confirmed", why="nothing was changed", todo="the same command asks again")
 
 
-def _client(executor: KubernetesExecutor, lock: Lock) -> ClusterWrites:
-    from harness.executors.kube import ovsdb_commands, pod_exec
-
-    found = executor.installation
-
-    def run_in(pod: str, command: Sequence[str], seconds: float) -> Reply:
-        place = pod_exec.Place(found.namespace, pod, found.container)
-        return ovsdb_commands.reply(pod_exec.run(executor.api, place, command, seconds))
-
-    return ClusterWrites(cast(LabExecutor, executor), lock.run_id, run_in, lock.check)
-
-
 def _ended(record: RunRecord, outcome: Outcome) -> RunRecord:
     done, last = outcome.error is None, outcome.steps[-1] if outcome.steps else None
+    between_changes = isinstance(outcome.error, Interrupted) and not outcome.error.why
     return replace(
         record,
         state=DONE if done else STOPPED,
         ended=outcome.ended,
         step=f"{last.number}/{len(outcome.plan.steps)} {last.title}" if last is not None else "",
-        safe=done or isinstance(outcome.error, StoppedSafe) or _is_safe(outcome.error),
+        safe=done or isinstance(outcome.error, StoppedSafe) or between_changes,
         said="" if outcome.error is None else outcome.error.seen,
         backups=tuple(line.reply for line in outcome.steps if line.step == "Backup" and line.outcome == "done"),
     )
-
-
-def _is_safe(error: OvnswapError | None) -> bool:
-    """An interruption says so if it came within a change."""
-    return isinstance(error, Interrupted) and not error.why

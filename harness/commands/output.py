@@ -49,7 +49,8 @@ def say(line: str) -> None:
 
 def show(draw: Callable[[], RenderableType], plain: str, path: Path | None) -> None:
     """Print ``draw()`` on a terminal, ``plain`` into pipes and files."""
-    if path is None and _may_be_terminal():
+    # rich loads slowly. Its variables can make a pipe count as a terminal.
+    if path is None and (os.isatty(1) or {"FORCE_COLOR", "TTY_COMPATIBLE"}.intersection(os.environ)):
         from harness.commands.terminal import data_console
 
         console = data_console()
@@ -58,11 +59,6 @@ def show(draw: Callable[[], RenderableType], plain: str, path: Path | None) -> N
                 console.print(draw(), crop=False)
             return
     write(plain, path)
-
-
-def _may_be_terminal() -> bool:
-    """Whether rich should be loaded to find out: its variables can make a pipe count as a terminal."""
-    return os.isatty(1) or bool({"FORCE_COLOR", "TTY_COMPATIBLE"}.intersection(os.environ))
 
 
 @contextlib.contextmanager
@@ -94,17 +90,14 @@ def check_writable(path: Path | None, *, replaces_cluster: bool = False) -> None
         what = "is a directory" if path.is_dir() else f"{path.parent} is no directory"
     elif not os.access(path if path.exists() else path.parent, os.W_OK):
         what = "it may not be changed, or the disk is read-only"
-    elif (path.is_file() or not path.exists()) and _is_full(path.parent):
+    elif path.is_file() or not path.exists():
+        room = os.statvfs(path.parent)  # some file systems do not say how large they are
+        if not room.f_blocks or (room.f_bavail if os.geteuid() else room.f_bfree):
+            return
         what = "the disk is full"
     else:
         return
     raise BadInput(f"can't write {path}: {what}", todo="name another file")
-
-
-def _is_full(directory: Path) -> bool:
-    """Whether nothing more fits there; False where the file system does not say how large it is."""
-    room = os.statvfs(directory)
-    return room.f_blocks > 0 and (room.f_bavail if os.geteuid() else room.f_bfree) == 0
 
 
 def write(text: str, path: Path | None, *, folds: bool = False) -> None:

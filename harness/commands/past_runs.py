@@ -132,7 +132,15 @@ def last_record(events: Sequence[Event], path: Path, untold: Event = MappingProx
         return None
     begun, after = events[starts[-1]], events[starts[-1] + 1 :]
     usual = {"run_id": path.parent.name, "journal": str(path), "began": begun.get("time", "")}
-    given = {**usual, **untold, **begun, **(_nodes(after) if "verb" not in begun else {})}
+    given = {**usual, **untold, **begun}
+    if "verb" not in begun:  # in journals of the first release, the steps that move the label tell the nodes
+        taken = [event["step"] for event in after if event["event"] == "step" and isinstance(event.get("step"), dict)]
+        old = next((str(step["node"]) for step in taken if step.get("step") == "Unlabel"), "")
+        new = next((str(step["node"]) for step in taken if step.get("step") == "Label"), "")
+        if old and new:
+            given |= {"verb": "replace", "node": old, "spare": new}
+        elif old or new:
+            given |= {"verb": "remove" if old else "add", "node": old or new}
     try:
         record = run_record.from_dict(given)
     except (TypeError, ValueError):
@@ -145,16 +153,3 @@ def last_record(events: Sequence[Event], path: Path, untold: Event = MappingProx
     last = after[-1] if after else begun
     changes = {"state": state, "step": at, "ended": str(last.get("time", "")), "said": said}
     return run_record.from_dict({**record.as_dict(), **changes})
-
-
-def _nodes(events: Sequence[Event]) -> dict[str, str]:
-    """The verb and its nodes from the steps of a journal that does not name them: the node that lost the label, and the
-    node that got it."""
-    steps = [event["step"] for event in events if event["event"] == "step" and isinstance(event.get("step"), dict)]
-    old = next((str(step["node"]) for step in steps if step.get("step") == "Unlabel"), "")
-    new = next((str(step["node"]) for step in steps if step.get("step") == "Label"), "")
-    if not (old or new):
-        return {}
-    return {"verb": "replace" if old and new else "remove" if old else "add", "node": old or new} | (
-        {"spare": new} if old and new else {}
-    )

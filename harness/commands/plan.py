@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import replace as replace_fields
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 import click
 
@@ -14,7 +14,8 @@ from harness.commands.asked import add_verbs
 from harness.commands.options import details_option, files_argument, output_options, source_options, together
 from harness.commands.output import AS_YAML, check_writable, say, show, write
 from harness.commands.same_cluster import completed, completed_checks
-from harness.commands.source import ClusterSnapshot, ClusterSource, say_assumptions, told
+from harness.commands.snapshot import ClusterSnapshot, look, say_assumptions, told
+from harness.commands.source import ClusterSource
 from harness.commands.verbs import VerbGroup
 from harness.errors import BadInput, ExitCode
 from harness.procedures.binding import Binding
@@ -53,17 +54,26 @@ _options = together(
 """The options of all subcommands."""
 
 
-def _plan(context: click.Context, asked: Wanted, values: dict[str, Any]) -> None:
-    path: Path | None = values.pop("path")
-    details, commands = values.pop("details"), values.pop("commands")
-    form = _form(values.pop("form"), path)
+def _plan(
+    context: click.Context,
+    asked: Wanted,
+    form: str | None,
+    path: Path | None,
+    details: bool,
+    commands: bool,
+    **_: object,
+) -> None:
+    suffix = path.suffix.removeprefix(".").lower() if path is not None else ""  # it says the form, unless -o does
+    if form is None and suffix in ("yaml", "yml"):
+        context.meta[AS_YAML], form = True, "json"
+    form = form or (suffix if suffix in FORMS else FORMS[0])
     check_writable(path)
-    source = ClusterSource.of(context, values, pipes=True)
+    source = ClusterSource.of(context, pipes=True)
     source.check_node(asked.node if asked.verb != "restore" else "")
-    found = source.look()
+    found = look(source)
     made = _make(asked, found, source)
     if not source.lab_words:
-        uid = source.values["allow_cluster"] if source.is_cluster else ""  # connecting has compared it
+        uid = (source.is_cluster and source.options.allow_cluster) or ""  # connecting has compared it
         made = replace_fields(made, bound=Binding.of(found.view, uid))
     if source.is_cluster:
         from harness.commands.operate import check_release
@@ -75,7 +85,13 @@ def _plan(context: click.Context, asked: Wanted, values: dict[str, Any]) -> None
         write(_written(made, found, form, source), path)
     else:
         lines = shown(todo, steps=path is not None)
-        show(lambda: _coloured(lines), "\n".join(lines), path)
+
+        def coloured() -> RenderableType:
+            from harness.report import tables  # loads rich, which only a terminal needs
+
+            return tables.plan(lines)
+
+        show(coloured, "\n".join(lines), path)
     if path is not None:
         if form in ("json", "sh"):
             named = str(path) if path.is_absolute() or path.name[0] != "-" else f"./{path}"
@@ -90,17 +106,6 @@ def _plan(context: click.Context, asked: Wanted, values: dict[str, Any]) -> None
         context.exit(ExitCode.REFUSED)
 
 
-def _form(form: str | None, path: Path | None) -> str:
-    """``-o`` if it was given, else what the file's name says."""
-    if form is not None or path is None:
-        return form or FORMS[0]
-    suffix = path.suffix.removeprefix(".").lower()
-    if suffix in ("yaml", "yml"):
-        click.get_current_context().meta[AS_YAML] = True
-        return "json"
-    return suffix if suffix in FORMS else FORMS[0]
-
-
 def _make(wanted: Wanted, found: ClusterSnapshot, source: ClusterSource) -> Plan:
     try:
         return plan_for(wanted, found.view, (found.files or {}).get)
@@ -109,7 +114,7 @@ def _make(wanted: Wanted, found: ClusterSnapshot, source: ClusterSource) -> Plan
             raise
         if source.unnamed:
             raise source.no_cluster(f"no cluster is named, and in the example {error.seen}") from None
-        if found.files is not None or source.values["nodes"]:
+        if found.files is not None or source.options.nodes:
             raise
         listing = "kubectl get node -o wide --show-labels >FILE"
         hint = f"{error.todo}; a node without an ovn-central pod is known by --nodes FILE: {listing}"
@@ -155,12 +160,6 @@ def _lines(
     else:
         lines += summary_lines(made, rows, times, source.lab_words, todo)
     return lines + [Line(one) for line in told(found) for one in within_width(line)]
-
-
-def _coloured(lines: list[Line]) -> RenderableType:
-    from harness.report import tables  # loads rich, which only a terminal needs
-
-    return tables.plan(lines)
 
 
 add_verbs(plan, _options, _plan)

@@ -5,9 +5,9 @@ from __future__ import annotations
 import re
 import time
 from contextlib import closing
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 import click
 from click.core import ParameterSource
@@ -19,8 +19,16 @@ from harness.commands.asked import PLANS, FileGroup, add_verbs, lab_for
 from harness.commands.at_least import at_least_option, enough
 from harness.commands.help_text import RARELY
 from harness.commands.interrupts import BEGAN
-from harness.commands.like_a_cluster import lab_like
-from harness.commands.options import details_option, files_argument, output_options, run_options, section, together
+from harness.commands.labs import lab_like
+from harness.commands.options import (
+    Options,
+    details_option,
+    files_argument,
+    output_options,
+    run_options,
+    section,
+    together,
+)
 from harness.commands.output import check_writable, say, write
 from harness.commands.plan_anew import again
 from harness.commands.programs import ARGUMENTS, RunsPrograms
@@ -75,13 +83,13 @@ _options = together(
         help="Write receipt.json and report.txt there; DIR is made if it is missing.",
     ),
     details_option,
-    click.option("--calm", is_flag=True, help="One run, without any fault, and its story."),
+    click.option("--calm", is_flag=True, help="One run, without any fault, and its event log."),
     click.option(
         "--at",
         "hits",
         multiple=True,
         metavar="STEP:POSITION:FAULT[@NODE]",
-        help="One run, with these faults, and its story; POSITION is before, during or after. Repeat for more.",
+        help="One run, with these faults, and its event log; POSITION is before, during or after. Repeatable.",
     ),
     click.option("--jobs", type=click.IntRange(1, 256), help="Processes.  [default: one for each processor]"),
     click.option("--time-budget", metavar="60s", help="Stop after this time (s, m or h); what was tried counts."),
@@ -119,6 +127,34 @@ _options = together(
 )
 
 
+@dataclass(frozen=True, slots=True)
+class RehearseOptions(Options):
+    """What is tried, and where the result goes."""
+
+    form: str
+    path: Path | None
+    report: Path | None
+    details: bool
+    calm: bool
+    hits: tuple[str, ...]
+    jobs: int | None
+    time_budget: str | None
+    at_least: str | None
+    runs: int | None
+    faults: str | None
+    core: bool
+    tape_text: str | None
+    another_leads: bool
+    pace: float
+    dask: str | None
+    pairs: str | None
+    schedules: int
+
+    @property
+    def is_one_run(self) -> bool:
+        return bool(self.hits or self.calm or self.tape_text)
+
+
 @rehearse.command(hidden=True, cls=RunsPrograms)
 @click.argument("file", metavar="PLAN")
 @click.option("--node", default="", metavar="NODE", help="The node that a runbook is about here.")
@@ -141,11 +177,11 @@ _options = together(
 @_options
 @click.pass_context
 def saved(
-    context: click.Context, /, file: str, node: str, verb: str | None, as_is: bool, check: Path | None, **values: Any
+    context: click.Context, /, file: str, node: str, verb: str | None, as_is: bool, check: Path | None, **_: object
 ) -> None:
     """Rehearse a saved plan, or a runbook, in a lab that it fits."""
     if as_is:
-        _run_as_is(context, file, verb, values)
+        _run_as_is(context, file, verb)
         return
     text = TextFiles().read(file, "PLAN")
     name = "stdin" if file == "-" else file
@@ -156,57 +192,59 @@ def saved(
     if check is not None:
         if plan is None:
             raise BadInput(f"{name} is a runbook", why="receipts are checked against saved plans", todo="PLAN.json")
-        _check(context, plan, check, values["at_least"] or receipt.ALL)
+        with reading(str(check)):
+            found = receipt.load(TextFiles().read(str(check), "--check"), str(check))
+            receipt.fits(found, plan)
+        write(receipt.words(found), None)
+        if why := found.lacks(RehearseOptions.of(context.params).at_least or receipt.ALL):
+            say(f"ovnswap: this receipt does not do: {why} -> {again(found)}")
+            context.exit(ExitCode.FAILED)
         return
     if plan is not None:
         if node or verb:
             option = "--node" if node else "--verb"
             raise BadInput(f"{option} has no effect with a saved plan", why="it says that itself", todo="leave it out")
         wanted = wanted_by(plan)
-        _rehearse(context, wanted, values, plan=plan, file=file)
+        _rehearse(context, wanted, plan=plan, file=file)
         return
     from harness.commands.runbooks import Book
 
-    _rehearse(context, None, values, book=Book(text.encode(), name, node, verb or ""), file=file)
+    _rehearse(context, None, book=Book(text.encode(), name, node, verb or ""), file=file)
 
 
 def _rehearse(
     context: click.Context,
     wanted: Wanted | None,
-    values: dict[str, Any],
-    *,
     plan: Plan | None = None,
     book: Book | None = None,
     file: str = "",
+    **_: object,
 ) -> None:
-    form, path = values.pop("form"), values.pop("path")
+    given = RehearseOptions.of(context.params)
+    form, path, report = given.form, given.path, given.report
     check_writable(path)
-    details: bool = values.pop("details")
-    report: Path | None = values.pop("report")
-    chosen = [fault_catalogue.named(name) for name in (values["faults"] or ",".join(FAULTS)).split(",")]
-    hits = tuple(map(PlannedFault.parse, values["hits"]))
-    budget = seconds_of(values["time_budget"]) if values["time_budget"] else None
-    source = lab_like(ClusterSource.of(context, values, changes=True))
+    chosen = [fault_catalogue.named(name) for name in (given.faults or ",".join(FAULTS)).split(",")]
+    hits = tuple(map(PlannedFault.parse, given.hits))
+    budget = seconds_of(given.time_budget) if given.time_budget else None
+    source = lab_like(ClusterSource.of(context, changes=True))
     source.check_node(wanted.node if wanted is not None and wanted.verb != "restore" else "")
     assert source.backend is not None, "Source.of saw to it"
-    _fits(values, source.backend, report, "runbook" if book is not None else wanted.verb if wanted is not None else "")
+    _fits(given, source.backend, "runbook" if book is not None else wanted.verb if wanted is not None else "")
     with held():
         executors.load(source.backend)
     spec, own = lab_for(wanted, twin.lab_of(context, source)), None
     if book is not None:
         from harness.commands.runbooks import in_its_lab
 
-        wanted, spec, own = in_its_lab(context, book, spec, theirs=bool(source.files), once=_is_one_run(values))
+        wanted, spec, own = in_its_lab(context, book, spec, theirs=bool(source.files), once=given.is_one_run)
     assert wanted is not None, "it is given, or bound just now"
-    case = Case(
-        wanted, spec, (), values["seed"], pace=values["pace"], moved=values["another_leads"], core=values["core"]
-    )
+    case = Case(wanted, spec, (), source.options.seed, pace=given.pace, moved=given.another_leads, core=given.core)
     about = (book.node, book.verb) if book else ("", "")
-    words = Words(file or wanted.subject, source.files, values["node_ips"], *about, own, typed=typed(context))
+    words = Words(file or wanted.subject, source.files, source.options.node_ips, *about, own, typed=typed(context))
     where = source.words() if not own else f"{source.backend}, a lab like the cluster that {file} is written for"
-    if values["tape_text"]:
-        case = case.under(tape.parse(values["tape_text"]))
-    if _is_one_run(values):
+    if given.tape_text:
+        case = case.under(tape.parse(given.tape_text))
+    if given.is_one_run:
         if plan is not None:
             rehearsing.check_nodes(plan, case)
         say(f"on: {where}; made for this run and removed afterwards")
@@ -218,16 +256,16 @@ def _rehearse(
         where=where,
         backend=source.backend,
         troubles=tuple(chosen),
-        named=bool(values["faults"]),
+        named=bool(given.faults),
         plan=plan,
-        runs=values["runs"],
+        runs=given.runs,
         budget=budget,
-        jobs=values["jobs"],
-        schedules=values["schedules"],
-        pairs=values["pairs"] or "",
+        jobs=given.jobs,
+        schedules=given.schedules,
+        pairs=given.pairs or "",
         began=context.meta.get(BEGAN, time.monotonic()),
     )
-    context.exit(rehearsing.run(asked, form, path, report, values["dask"], values["at_least"], details=details))
+    context.exit(rehearsing.run(asked, form, path, report, given.dask, given.at_least, details=given.details))
 
 
 COMMANDLINE = ParameterSource.COMMANDLINE
@@ -235,69 +273,72 @@ OF_STEPS = frozenset(("faults", "schedules", "pairs", "dask", "pace", "tape_text
 """Parameters that are for steps, or for a record of them."""
 
 
-def _run_as_is(context: click.Context, file: str, verb: str | None, values: dict[str, Any]) -> None:
-    """A script that nobody reads first."""
+def _run_as_is(context: click.Context, file: str, verb: str | None) -> None:
+    """Run a script in the sandbox, without reading it first."""
     if not Path(file).is_file():
         raise BadInput(f"there is no script {file!r}", todo="name a file that bash or Python runs")
-    given = (one for one in context.command.params if context.get_parameter_source(one.name or "") is COMMANDLINE)
-    if stray := [one.opts[0] for one in given if one.name in OF_STEPS]:
+    named = (one for one in context.command.params if context.get_parameter_source(one.name or "") is COMMANDLINE)
+    if stray := [one.opts[0] for one in named if one.name in OF_STEPS]:
         raise BadInput(f"{stray[0]} has no effect with --as-is", why="a script has no steps", todo="leave it out")
-    form, path = values.pop("form"), values.pop("path")
+    given = RehearseOptions.of(context.params)
+    form, path = given.form, given.path
     check_writable(path)
-    source = lab_like(ClusterSource.of(context, values, changes=True))
+    source = lab_like(ClusterSource.of(context, changes=True))
     if source.backend != "sim":
         raise BadInput("a script is run against a simulated cluster", todo="leave out --backend")
     with held():
         from harness.commands import as_is
     say(f"on: {source.words()}; the script runs in a sandbox and reaches nothing else")
-    budget = seconds_of(values["time_budget"]) if values["time_budget"] else None
+    budget = seconds_of(given.time_budget) if given.time_budget else None
     arguments, part = context.meta[ARGUMENTS], runbook.only(Path(file).read_bytes(), file, verb) if verb else b""
-    case = as_is.case_of(Path(file), twin.lab_of(context, source), values["seed"], arguments)
-    case = replace(case, moved=values["another_leads"], hits=tuple(map(PlannedFault.parse, values["hits"])))
-    if _is_one_run(values):
-        words = Words(file, source.files, values["node_ips"], own=bool(case.spec.nodes) or None, arguments=arguments)
+    case = as_is.case_of(Path(file), twin.lab_of(context, source), source.options.seed, arguments)
+    case = replace(case, moved=given.another_leads, hits=tuple(map(PlannedFault.parse, given.hits)))
+    if given.is_one_run:
+        words = Words(
+            file, source.files, source.options.node_ips, own=bool(case.spec.nodes) or None, arguments=arguments
+        )
         text, code = as_is.once(file, case, words, form, part)
     else:
-        tried = as_is.rehearse(Path(file), case, values["runs"], budget, values["jobs"], arguments, data=part)
+        tried = as_is.rehearse(Path(file), case, given.runs, budget, given.jobs, arguments, data=part)
         text = data.dump(as_is.data(file, tried)) if form == "json" else "\n".join(as_is.lines(file, tried))
-        code = enough(tried.code, tried.extent, values["at_least"])
+        code = enough(tried.code, tried.extent, given.at_least)
     write(text, path)
     if code is not ExitCode.OK:
         context.exit(code)
 
 
-def _is_one_run(values: dict[str, Any]) -> bool:
-    return bool(values["hits"] or values["calm"] or values["tape_text"])
-
-
-def _fits(values: dict[str, Any], backend: str, report: Path | None, what: str) -> None:
+def _fits(given: RehearseOptions, backend: str, what: str) -> None:
     """Raises :class:`BadInput` for a backend that is no lab, and for options that do not fit together: some need a
     single run, others many, and not everything can be tried with all faults. ``what`` is a verb, or ``runbook``."""
     if backend not in ("sim", "ovsdb"):
         todo = "rehearse with --backend sim or ovsdb; ovnswap apply runs on it"
         raise BadInput("a rehearsal does harm, so it needs a lab", why=f"{backend} is no lab for that", todo=todo)
-    if values["hits"] and values["calm"]:
+    if given.hits and given.calm:
         raise BadInput("--calm is a run without faults, and --at names one", todo="leave out one of them")
-    if _is_one_run(values) and (values["schedules"] > 1 or values["pairs"]):
+    if given.is_one_run and (given.schedules > 1 or given.pairs):
         raise BadInput("--schedules and --pairs have no effect on one run", todo="leave out --at, --calm and --tape")
-    if _is_one_run(values) and report is not None:
+    if given.is_one_run and given.report is not None:
         todo = "leave out --at, --calm and --tape"
         raise BadInput("--report is for all single faults", why="one run proves nothing", todo=todo)
-    if what == "runbook" and backend != "sim" and not _is_one_run(values):
+    if what == "runbook" and backend != "sim" and not given.is_one_run:
         todo = "--at or --calm runs one of them there; ovnswap gate replays the worst; --backend sim tries all"
         raise BadInput("a runbook is tried with all faults in the simulator only", todo=todo)
-    if values["another_leads"] and not _is_one_run(values):
+    if given.another_leads and not given.is_one_run:
         raise BadInput("--another-leads is for one run", todo="add --at, --calm or --tape, or leave it out")
-    if values["dask"] and (backend != "sim" or _is_one_run(values)):
+    if given.dask and (backend != "sim" or given.is_one_run):
         raise BadInput("--dask is for many runs in the simulator", todo="leave it out")
-    if values["schedules"] > 1 and backend != "sim":
+    if given.schedules > 1 and backend != "sim":
         raise BadInput("real servers draw their schedule themselves", todo="leave out --schedules, or --backend sim")
 
 
 def _once(context: click.Context, case: Case, backend: str, words: Words, form: str, path: Path | None) -> None:
     from harness.rehearsal.rebind import elsewhere
 
-    _check_nodes(case)
+    known = case.spec.node_names()
+    for hit in case.hits:
+        if hit.node and hit.node not in (*known, *ROLES):
+            todo = f"choose from {', '.join(known)}, or a role: {', '.join(ROLES)}"
+            raise BadInput(f"--at {hit}: there is no node {hit.node}", todo=todo)
     try:
         with aloud(backend) as recorder:
             summary = single_run.run(elsewhere(case, backend), backend, tell=True, recorder=recorder)
@@ -312,37 +353,12 @@ def _once(context: click.Context, case: Case, backend: str, words: Words, form: 
     if summary.bad:
         context.exit(ExitCode.FAILED)
     if summary.verdict is single_run.Verdict.VOID:
-        _check_steps(case)
+        with closing(opened(case)) as lab:
+            steps = len(make(case.wanted, lab.view(), lab.files).steps)
+        for hit in case.hits:
+            if not 1 <= hit.step <= steps:
+                raise BadInput(f"--at {hit}: there is no step {hit.step}", todo=f"choose from 1 to {steps}")
         raise BadInput("the fault changed nothing", why="the run says nothing about it", todo="choose another place")
-
-
-def _check_nodes(case: Case) -> None:
-    """Raises :class:`BadInput` for a fault on a node that the lab does not have."""
-    known = case.spec.node_names()
-    for hit in case.hits:
-        if hit.node and hit.node not in (*known, *ROLES):
-            todo = f"choose from {', '.join(known)}, or a role: {', '.join(ROLES)}"
-            raise BadInput(f"--at {hit}: there is no node {hit.node}", todo=todo)
-
-
-def _check_steps(case: Case) -> None:
-    """Raises :class:`BadInput` for a fault at a step that the plan does not have."""
-    with closing(opened(case)) as lab:
-        steps = len(make(case.wanted, lab.view(), lab.files).steps)
-    for hit in case.hits:
-        if not 1 <= hit.step <= steps:
-            raise BadInput(f"--at {hit}: there is no step {hit.step}", todo=f"choose from 1 to {steps}")
-
-
-def _check(context: click.Context, plan: Plan, path: Path, least: str) -> None:
-    """Whether a receipt is of this plan, and what it says."""
-    with reading(str(path)):
-        found = receipt.load(TextFiles().read(str(path), "--check"), str(path))
-        receipt.fits(found, plan)
-    write(receipt.words(found), None)
-    if why := found.lacks(least):
-        say(f"ovnswap: this receipt does not do: {why} -> {again(found)}")
-        context.exit(ExitCode.FAILED)
 
 
 def seconds_of(text: str) -> float:

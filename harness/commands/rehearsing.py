@@ -134,28 +134,20 @@ def _keep(found: Rehearsal, directory: Path | None) -> None:
         pairs=found.pairs,
         again=found.again,
     )
+    from harness.report.page import render  # loads slowly
+    from harness.report.rehearsal_page import rehearsal_page
+
+    recordings: list[Recording] = []  # each way to fail is run again to draw it, while there is time
+    with suppress(Halted), breakable():
+        for failing in found.tally.failing[:STORIES] if found.backend == "sim" else ():
+            recordings.append(single_run.recorded(failing.shortest.case)[1])
     try:
         put(directory / "report.txt", "\n".join(rehearsal_lines(found)) + "\n")
-        put(directory / "report.html", _page(found))
+        put(directory / "report.html", render(rehearsal_page(found, recordings)))
         put(directory / "receipt.json", data.dump(fields) + "\n")
     except OSError as error:
         raise BadInput(f"can't write to {directory}: {error.strerror}", todo="name another directory") from None
     say(f"receipt, report and page written to {directory}")
-
-
-def _page(found: Rehearsal) -> str:
-    """The report as HTML. The shortest story of each way to fail is run again to draw it, as long as there is time.
-
-    The page's modules are imported here because they load slowly.
-    """
-    from harness.report.page import render
-    from harness.report.rehearsal_page import rehearsal_page
-
-    recordings: list[Recording] = []
-    with suppress(Halted), breakable():
-        for failing in found.tally.failing[:STORIES] if found.backend == "sim" else ():
-            recordings.append(single_run.recorded(failing.shortest.case)[1])
-    return render(rehearsal_page(found, recordings))
 
 
 def put(path: Path, text: str) -> None:

@@ -4,14 +4,13 @@ from __future__ import annotations
 
 from dataclasses import replace
 from pathlib import Path
-from typing import Any
 
 import click
 
 from harness.cluster.run_record import DONE, RunRecord, utc_now
 from harness.commands import operate
 from harness.commands.help_text import SectionCommand
-from harness.commands.options import acceptance_options, cluster_options, together
+from harness.commands.options import ClusterOptions, acceptance_options, cluster_options, together
 from harness.commands.output import say
 from harness.commands.past_runs import describe, last_left, record_in
 from harness.commands.run_options import Run, control_options, traces_options
@@ -27,15 +26,15 @@ on_a_cluster = together(click.pass_context, cluster_options, control_options, tr
 @click.argument("journal_file", metavar="[JOURNAL]", required=False, type=click.Path(path_type=Path))
 @acceptance_options
 @on_a_cluster
-def resume(context: click.Context, /, journal_file: Path | None, accept_stall: bool, mend: bool, **values: Any) -> None:
+def resume(context: click.Context, /, journal_file: Path | None, accept_stall: bool, mend: bool, **_: object) -> None:
     """Go on with the run that was cut off, or has stopped, on a real cluster.
 
     What it was is told by the cluster, which remembers its last runs: this works on any machine, for anybody who may
     work on the cluster. Where it does not know, name the run's JOURNAL.
     """
-    how = Run.of(context, values)
-    given = record_in(journal_file, values["allow_cluster"]) if journal_file is not None else None
-    with operate.session(values, how) as work:
+    how, options = Run.of(context), ClusterOptions.of(context.params)
+    given = record_in(journal_file, options.allow_cluster) if journal_file is not None else None
+    with operate.session(options, how) as work:
         record = given or last_left(work)
         say(f"goes on with: {describe(record)}")
         record = replace(record, accept_stall=accept_stall or record.accept_stall, mend=mend or record.mend)

@@ -7,7 +7,6 @@ import shlex
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from pathlib import Path
-from typing import Any
 
 import click
 import platformdirs
@@ -112,24 +111,16 @@ class Run:
     no_writes: bool
 
     @classmethod
-    def of(cls, context: click.Context, values: dict[str, Any]) -> Run:
-        """Takes what is its own out of ``values``. Raises :class:`BadInput` for a file that can't be written."""
-        for written in (values["path"], values["report"]):
-            check_writable(written)
-        stop_on = values.pop("stop_on")
-        ends = Conditions(
-            until=values.pop("until") or "",
-            ask=values.pop("ask"),
-            stall=values.pop("max_stall") or 0.0,
-            no_majority="no-majority" in stop_on,
-            finding="finding" in stop_on,
-        )
+    def of(cls, context: click.Context) -> Run:
+        """From the command's options. Raises :class:`BadInput` for a file that can't be written."""
+        given = context.params
+        check_writable(given["path"])
+        check_writable(given["report"])
+        stops = ("no-majority" in given["stop_on"], "finding" in given["stop_on"])
+        ends = Conditions(given["until"] or "", given["ask"], given["max_stall"] or 0.0, *stops)
         stamp = f"{datetime.now(UTC):%Y%m%d-%H%M%S}-{os.getpid()}"
-        own = {
-            name: values.pop(name)
-            for name in ("journal", "backups", "yes", "form", "path", "report", "rehearsal", "dry_run", "no_writes")
-        }
-        return cls(typed(context), stamp, pace=Pace(values.pop("pace")), conditions=ends, **own)
+        own = ("journal", "backups", "yes", "form", "path", "report", "rehearsal", "dry_run", "no_writes")
+        return cls(typed(context), stamp, pace=Pace(given["pace"]), conditions=ends, **{one: given[one] for one in own})
 
     def run_id(self, backend: str) -> str:
         """Names the run, in its journal and on the cluster's lock."""

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Mapping
 from dataclasses import dataclass
 
-from harness.cluster.client_history import Client, History
+from harness.cluster.client_history import History
 from harness.cluster.run_record import utc_now
 from harness.commands.control import RunControl
 from harness.errors import Interrupted, OvnswapError
@@ -30,21 +30,6 @@ class Target:
     where: str
 
 
-def _looks(
-    reporter: Reporter, control: RunControl, recorder: Recorder, client: Client | None
-) -> Callable[[Mapping[str, int]], None]:
-    """What hears of each look at the cluster, with the servers that may fail."""
-
-    def look(margins: Mapping[str, int]) -> None:
-        reporter.margins(margins)
-        control.margins(margins)
-        control.see(recorder.view)
-        if client is not None:
-            control.waits(client)
-
-    return look
-
-
 def run(lab: Target, plan: Plan, journal: FileJournal, reporter: Reporter, pace: Pace, control: RunControl) -> Outcome:
     """Run ``plan`` and judge the end; an error that ends it is in the outcome's ``error``.
 
@@ -54,7 +39,14 @@ def run(lab: Target, plan: Plan, journal: FileJournal, reporter: Reporter, pace:
     recorder = Recorder(journal.note)
     has_client = Capability.CLIENT in lab.executor.capabilities
     client = lab.executor.client() if has_client and not plan.refusals else None
-    look = _looks(reporter, control, recorder, client)
+
+    def look(margins: Mapping[str, int]) -> None:
+        reporter.margins(margins)
+        control.margins(margins)
+        control.see(recorder.view)
+        if client is not None:
+            control.waits(client)
+
     session = JudgedSession(lab.executor, look, plan, recorder)
 
     evidence = Evidence(lab.executor, journal.note)

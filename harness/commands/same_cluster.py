@@ -1,23 +1,26 @@
-"""Completes the commands that messages name, so that they are about the cluster that this command is about."""
+"""Adds the cluster's options to the commands that messages suggest, so that they can be pasted."""
 
 from __future__ import annotations
 
 import os
 import re
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING
 
 import click
 
 from harness.cluster.preflight import Check
 from harness.util.shell import word
 
+if TYPE_CHECKING:
+    from harness.commands.options import ClusterOptions
+
 _KEY = "harness.same_cluster"
-"""In the ``meta`` of click's context."""
+"""In the ``meta`` of click's context: the :class:`Cluster` of this command."""
 TYPED = "harness.typed"
-"""There too: the words of the command line."""
+"""In the ``meta`` of click's context: the words of the command line."""
 
 _WORD = r" (?!(?:does|brings|and|or)\b)(?:'[^']*'|[\w\[/.~][^\s,;()`]*(?<![.:]))"
 """A name or a path, as a shell takes it."""
@@ -32,29 +35,23 @@ _COMMAND = re.compile(
 
 @dataclass(frozen=True, slots=True)
 class Cluster:
-    """The options and files that name it: for commands that look at a cluster or plan, for ``apply``, and for commands
-    that are about runs on a real one."""
+    """The options and files that name a cluster: for commands that read or plan, for ``apply``, and for commands about
+    runs on a real cluster."""
 
     looks: Sequence[str] = ()
     apply: Sequence[str] = ()
     runs: Sequence[str] = ()
 
 
-_REAL = {
-    "--context": "kube_context",
-    "--allow-cluster": "allow_cluster",
-    "--kubeconfig": "kubeconfig",
-    "--namespace": "namespace",
-}
-
-
-def real(values: Mapping[str, Any]) -> Cluster:
-    """The one of a kubeconfig that a command's options name, without what the environment says to all commands."""
+def real(options: ClusterOptions) -> Cluster:
+    """The real cluster that ``options`` name. Options that the environment sets for all commands are left out."""
 
     def told(flag: str, value: object) -> bool:
         return os.environ.get(f"OVNSWAP_{flag[2:].replace('-', '_').upper()}") == str(value)
 
-    named = [(flag, str(values[name])) for flag, name in _REAL.items() if values.get(name)]
+    values = {"--context": options.kube_context, "--allow-cluster": options.allow_cluster}
+    values |= {"--kubeconfig": str(options.kubeconfig or ""), "--namespace": options.namespace}
+    named = [(flag, value) for flag, value in values.items() if value]
     runs = [word for flag, value in named if not told(flag, value) for word in (flag, value)]
     looks = [*([] if told("--backend", "kube") else ["--backend", "kube"]), *runs]
     return Cluster(looks, looks, runs)
@@ -109,5 +106,5 @@ def reads_instead(path: Path) -> str:
 
 
 def completed_checks(checks: Iterable[Check]) -> tuple[Check, ...]:
-    """For people; programs get them as they are."""
+    """``checks`` with :func:`completed` commands, for text output. JSON has the checks unchanged."""
     return tuple(replace(one, why=completed(one.why), todo=completed(one.todo)) for one in checks)

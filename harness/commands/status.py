@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 import time
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 import click
 
@@ -13,7 +13,8 @@ from harness.commands.help_text import SectionCommand
 from harness.commands.options import details_option, files_argument, output_options, source_options
 from harness.commands.output import check_writable, show, write
 from harness.commands.same_cluster import completed
-from harness.commands.source import ClusterSnapshot, ClusterSource, say_assumptions, told
+from harness.commands.snapshot import ClusterSnapshot, look, say_assumptions, told
+from harness.commands.source import ClusterSource
 from harness.errors import BadInput, ExitCode
 from harness.report import data, text
 from harness.report.overview import StatusReport, overview
@@ -43,24 +44,33 @@ def status(
     details: bool,
     judge: bool,
     watch: bool,
-    **values: Any,
+    **_: object,
 ) -> None:
     """Say whether it is safe to work on a cluster, and what to do next.
 
-    Then show nb and sb as their servers tell it, every node, and what does not fit together. Capital YES and NO mark
-    what differs from raft; -v (or -o wide) has all columns. Changes nothing, and ends with 0 whatever it finds, but for
-    --exit-code. If nothing is named, the cluster is read from standard input, or else an example is shown.
+    Then show nb and sb as their servers tell it, every node, and what does not fit together. YES and NO in capitals
+    mark a mismatch with the raft membership; -v (or -o wide) has all columns. Changes nothing, and ends with 0 whatever
+    it finds, but for --exit-code. If nothing is named, the cluster is read from standard input, or else an example is
+    shown.
     """
     check_writable(path)
     form = "wide" if details and form != "json" else form
-    source = ClusterSource.of(context, values, pipes=not watch)
+    source = ClusterSource.of(context, pipes=not watch)
     if judge:
         source.check_named()
-    if watch:
-        _check_watchable(source, path)
-    found = source.look(partly=True, whole=judge)
-    if source.unnamed:
-        _show_example(found, source.example_lines(), form, path)
+    if watch and path is not None:
+        raise BadInput("--watch has no effect on a file", todo="leave out -f")
+    if watch and source.lab_words:
+        todo = "name a cluster, with --backend kube, or files that something writes anew"
+        raise BadInput("there is nothing to watch: a lab is made anew for each look", todo=todo)
+    found = look(source, partly=True, whole=judge)
+    if source.unnamed:  # no verdict: it would be taken for one on the operator's own cluster
+        seen = overview(found.view, found.files)
+        if form == "json":
+            write(data.dump({**data.status(seen, found.words, found.assumptions), "example": True}), path)
+        else:
+            lines = [*source.example_lines(), "", *text.table_lines(seen, wide=form == "wide"), "", *told(found)]
+            write("\n".join(lines), path, folds=True)
         return
     shown = _show(found, form, path)
     while not (judge and not shown.in_order):
@@ -68,19 +78,14 @@ def status(
             return
         try:
             time.sleep(EVERY)
-            shown = _again(source.look(partly=True, whole=judge), form, shown)
+            found = look(source, partly=True, whole=judge)
+            if os.isatty(1):
+                click.clear()
+            if os.isatty(1) or overview(found.view, found.files, found.change) != shown:
+                shown = _show(found, form, None)
         except KeyboardInterrupt:
             return
     context.exit(ExitCode.REFUSED)
-
-
-def _check_watchable(source: ClusterSource, path: Path | None) -> None:
-    """Raises :class:`BadInput` for what is the same at each look, and for a file that would only have the last one."""
-    if path is not None:
-        raise BadInput("--watch has no effect on a file", todo="leave out -f")
-    if source.lab_words:
-        todo = "name a cluster, with --backend kube, or files that something writes anew"
-        raise BadInput("there is nothing to watch: a lab is made anew for each look", todo=todo)
 
 
 def _show(found: ClusterSnapshot, form: str | None, path: Path | None) -> StatusReport:
@@ -92,30 +97,11 @@ def _show(found: ClusterSnapshot, form: str | None, path: Path | None) -> Status
     lines = completed("\n".join([*text.status_lines(seen, wide=form == "wide"), "", *told(found)])).split("\n")
     if found.age and not lines[0].startswith("NOT "):
         lines[0] = f"{found.age} ago: {lines[0]}"
-    show(lambda: _table(lines), "\n".join(lines), path)
+
+    def coloured() -> RenderableType:
+        from harness.report import tables  # loads rich, which only a terminal needs
+
+        return tables.status(lines)
+
+    show(coloured, "\n".join(lines), path)
     return seen
-
-
-def _show_example(found: ClusterSnapshot, about: list[str], form: str | None, path: Path | None) -> None:
-    """The tables without a verdict: a verdict would be taken for one on the operator's own cluster."""
-    seen = overview(found.view, found.files)
-    if form == "json":
-        write(data.dump({**data.status(seen, found.words, found.assumptions), "example": True}), path)
-        return
-    write("\n".join([*about, "", *text.table_lines(seen, wide=form == "wide"), "", *told(found)]), path, folds=True)
-
-
-def _again(found: ClusterSnapshot, form: str | None, before: StatusReport) -> StatusReport:
-    """On a terminal in the place of the last look; elsewhere only what differs from it."""
-    seen = overview(found.view, found.files, found.change)
-    if os.isatty(1):
-        click.clear()
-    elif seen == before:
-        return seen
-    return _show(found, form, None)
-
-
-def _table(lines: list[str]) -> RenderableType:
-    from harness.report import tables  # loads rich, which only a terminal needs
-
-    return tables.status(lines)

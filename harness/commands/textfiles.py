@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import re
 import sys
+from contextlib import nullcontext
 from pathlib import Path
 
 from harness.collect import is_cluster_file
@@ -27,8 +28,16 @@ class TextFiles:
         """The text of ``path`` (``-``: stdin). Raises :class:`BadInput` if it can't be read, or is empty."""
         name = name_of(path)
         option = f"{option} " if option else ""
+        if path == STDIN:
+            what = option.strip() or "the file"
+            if self._stdin_for is not None:
+                raise BadInput(f"stdin can't be both {self._stdin_for} and {what}", todo="put one of them into a file")
+            if sys.stdin is None:
+                raise BadInput(f"{what}: stdin is closed", todo="name a file")
+            self._stdin_for = what
         try:
-            data = self._stdin(option.strip() or "the file") if path == STDIN else self._file(path)
+            with nullcontext(sys.stdin.buffer) if path == STDIN else Path(path).open("rb") as file:
+                data = file.read(LARGEST + 1)
         except OSError as error:
             raise BadInput(f"{option}{name}: {error.strerror or error}", todo="name a file that can be read") from None
         if len(data) > LARGEST:
@@ -38,19 +47,6 @@ class TextFiles:
         if not data.strip():
             raise BadInput(f"{option}{name} is empty", todo="paste what the command printed into it")
         return decoded_ascii(data)
-
-    def _stdin(self, option: str) -> bytes:
-        if self._stdin_for is not None:
-            raise BadInput(f"stdin can't be both {self._stdin_for} and {option}", todo="put one of them into a file")
-        self._stdin_for = option
-        if sys.stdin is None:
-            raise BadInput(f"{option}: stdin is closed", todo="name a file")
-        return sys.stdin.buffer.read(LARGEST + 1)
-
-    @staticmethod
-    def _file(path: str) -> bytes:
-        with Path(path).open("rb") as file:
-            return file.read(LARGEST + 1)
 
 
 def saved_plan(text: str) -> str:

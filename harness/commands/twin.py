@@ -9,18 +9,19 @@ power, kicked ones, and members whose databases had to start anew.
 from __future__ import annotations
 
 import ipaddress
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, replace
 from pathlib import Path
-from typing import Any
 
 import click
 from click.core import ParameterSource
 
-from harness.cluster import DATABASES, ClusterView, Database, Fact, MemberStatus, Node, Versions, health
+from harness.cluster import DATABASES, ClusterView, Database, Fact, Node, Versions, health
 from harness.cluster.addresses import host_of, is_ip
 from harness.cluster.kube_ovn_releases import ovs_release
 from harness.cluster.spec import EXAMPLE_VERSIONS, ClusterSpec, ServerId, installed
+from harness.commands.options import ClusterOptions
 from harness.commands.output import say
 from harness.commands.source import ClusterSource, versions_of
 from harness.commands.textfiles import LARGEST, TextFiles, name_of
@@ -58,19 +59,35 @@ class Cluster:
         return self.view is not None and self.view.knows(fact)
 
 
-def of(paths: Sequence[str], values: Mapping[str, Any]) -> LabFromFiles:
-    """The twin by the files ``paths``; ``values`` are the command's options.
+def of(paths: Sequence[str], options: ClusterOptions) -> LabFromFiles:
+    """The lab like the cluster of the files ``paths``.
 
     Raises :class:`BadInput` naming the file in which something is wrong, and for a cluster that no lab can be like.
     """
-    databases, texts = _read(paths, values["ovs"] or EXAMPLE_VERSIONS.ovs)
-    found = _cluster(texts, bool(databases), values)
+    databases, texts, files = [], [], TextFiles()
+    for path in paths:
+        is_database = False
+        if path != "-":
+            with suppress(OSError), Path(path).open("rb") as file:  # reading it as text says what is wrong
+                is_database = database_files.is_database(file.read(16)) and Path(path).stat().st_size <= LARGEST * 4
+        if is_database:
+            databases.append(database_files.tell(Path(path).absolute(), options.ovs or EXAMPLE_VERSIONS.ovs))
+        else:
+            texts.append(Text(name_of(path), files.read(path, "")))
+            check_source(texts[-1].content, path)
+    _agree(databases)
+    found = _cluster(texts, bool(databases), options)
     view, told = found.view, list(found.told)
-    releases = _versions(found, values, told)
-    begin = tuple(_begins(view)) if view is not None and not databases else ()
+    releases = _versions(found, options, told)
+    begin: list[tuple[str, Node]] = []  # what has happened to members that have power, by the names of --begin
+    if view is not None and not databases:
+        begin += [("kicked", node) for node, _ in outsiders.find(view) if node.ready]
+        for node in (one for one in view.nodes if one.ready):  # with a new server, and the one whose file is gone
+            if anew := [db for db in DATABASES if health.member_hosts(view, db).count(node.address) > 1]:
+                begin += [("wipe" if len(anew) == len(DATABASES) else f"{anew[0]}-damaged", node)]
     members = _members(databases, view, tuple(node.address for _, node in begin))
     names = {address: name for name, address in reversed(found.named)}
-    nodes = tuple((names.get(address, _made_up(address)), address) for address in _order(members, found, values, told))
+    nodes = tuple((names.get(address, _made_up(address)), address) for address in _order(members, found, options, told))
     spares = tuple(pair for pair in found.named if pair[1] not in members)
     timers = {one.timer_ms for one in databases}
     if view is not None:
@@ -84,7 +101,7 @@ def of(paths: Sequence[str], values: Mapping[str, Any]) -> LabFromFiles:
         spares=len(spares),
         versions=releases,
         election_timer_ms=max(timers),
-        time_scale=values["time_scale"],
+        time_scale=options.time_scale,
         nodes=(*nodes, *spares),
         down=down,
         deleted=tuple(
@@ -99,7 +116,7 @@ def of(paths: Sequence[str], values: Mapping[str, Any]) -> LabFromFiles:
 
 
 def lab_of(context: click.Context, source: ClusterSource) -> ClusterSpec:
-    """The lab that is asked for; with files, the twin by these, and what was assumed about it is said.
+    """The lab that is asked for; with files, a lab like their cluster. Prints what was assumed.
 
     Raises :class:`BadInput` as :func:`of` does, and for options that have no effect.
     """
@@ -108,7 +125,7 @@ def lab_of(context: click.Context, source: ClusterSource) -> ClusterSpec:
     for name in ("members", "spares"):
         if context.get_parameter_source(name) is ParameterSource.COMMANDLINE:
             raise BadInput(f"--{name} has no effect with --from", why="the files say who there is", todo="leave it out")
-    found = of(source.files, source.values)
+    found = of(source.files, source.options)
     told = found.spec.begin
     found = replace(found, spec=replace(found.spec, begin=tuple(dict.fromkeys((*told, *source.begin())))))
     if found.assumptions:
@@ -124,27 +141,6 @@ def lab_of(context: click.Context, source: ClusterSource) -> ClusterSpec:
 
 
 # -- reading --------------------------------------------------------------------------------------------------------
-
-
-def _read(paths: Sequence[str], ovs: str) -> tuple[list[FileSummary], list[Text]]:
-    """The files, divided into databases and texts."""
-    databases, texts, files = [], [], TextFiles()
-    for path in paths:
-        if path != "-" and _is_database(path):
-            databases.append(database_files.tell(Path(path).absolute(), ovs))
-        else:
-            texts.append(Text(name_of(path), files.read(path, "")))
-            check_source(texts[-1].content, path)
-    _agree(databases)
-    return databases, texts
-
-
-def _is_database(path: str) -> bool:
-    try:
-        with Path(path).open("rb") as file:
-            return database_files.is_database(file.read(16)) and Path(path).stat().st_size <= LARGEST * 4
-    except OSError:
-        return False  # reading it as text says what is wrong
 
 
 def _agree(files: Sequence[FileSummary]) -> None:
@@ -163,7 +159,7 @@ def _agree(files: Sequence[FileSummary]) -> None:
         raise BadInput(f"no {missing} file", why="both databases are rehearsed", todo=f"add {missing.file}")
 
 
-def _cluster(texts: Sequence[Text], databases: bool, values: Mapping[str, Any]) -> Cluster:
+def _cluster(texts: Sequence[Text], databases: bool, options: ClusterOptions) -> Cluster:
     """The cluster of the texts. With ``databases``, listings of pods or nodes are enough."""
     found = gather(texts) if texts else Gathered()
     statuses = [answer.status for answer in found.answers if answer.status is not None]
@@ -173,32 +169,16 @@ def _cluster(texts: Sequence[Text], databases: bool, values: Mapping[str, Any]) 
         pods = [(row.pod.node, row.pod.address) for row in rows_of(found.pods)]
         nodes = [(row.node.name, row.node.address) for row in rows_of(found.nodes)]
         return Cluster(None, tuple((name, address) for name, address in (*pods, *nodes) if name and address))
-    if not found.pods:
-        texts = [*texts, _pods_of(statuses)]
-    known = read_cluster(texts, namespace=values.get("namespace"))
+    if not found.pods:  # a made-up listing, in which nodes get names from their addresses
+        hosts = sorted({host_of(entry.address) for status in statuses for entry in status.servers}, key=_numbers)
+        lines = (f"ovn-central-{n} 1/1 Running 0 1d {host} {_made_up(host)}" for n, host in enumerate(hosts))
+        texts = [*texts, Text("the statuses", "\n".join(lines))]
+    known = read_cluster(texts, namespace=options.namespace)
     told = tuple(words for words in known.assumptions if "was not asked" in words)
     return Cluster(known.view, tuple((node.name, node.address) for node in known.view.nodes), told)
 
 
-def _pods_of(statuses: Sequence[MemberStatus]) -> Text:
-    """A made-up listing of pods for the servers in the statuses; nodes get names from their addresses."""
-    hosts = {host_of(entry.address) for status in statuses for entry in status.servers}
-    in_order = enumerate(sorted(hosts, key=_numbers))
-    lines = (f"ovn-central-{n} 1/1 Running 0 1d {host} {_made_up(host)}" for n, host in in_order)
-    return Text("the statuses", "\n".join(lines))
-
-
 # -- what they say ----------------------------------------------------------------------------------------------------
-
-
-def _begins(view: ClusterView) -> Iterator[tuple[str, Node]]:
-    """What has happened to members that have power, as :data:`harness.rehearsal.beginnings.BEGINNINGS` has it."""
-    yield from (("kicked", node) for node, _ in outsiders.find(view) if node.ready)
-    hosts = {database: health.member_hosts(view, database) for database in DATABASES}
-    for node in (one for one in view.nodes if one.ready):
-        anew = [database for database in DATABASES if hosts[database].count(node.address) > 1]
-        if anew:  # its new server, and the one whose file is gone
-            yield ("wipe" if len(anew) == len(DATABASES) else f"{anew[0]}-damaged"), node
 
 
 def _members(
@@ -227,10 +207,10 @@ def _members(
     return nb
 
 
-def _order(members: tuple[str, ...], found: Cluster, values: Mapping[str, Any], told: list[str]) -> tuple[str, ...]:
+def _order(members: tuple[str, ...], found: Cluster, options: ClusterOptions, told: list[str]) -> tuple[str, ...]:
     """The members in the order of NODE_IPS."""
-    if values.get("node_ips"):
-        listed = tuple(part.strip() for part in values["node_ips"].split(","))
+    if options.node_ips:
+        listed = tuple(part.strip() for part in options.node_ips.split(","))
         if sorted(listed) != sorted(members):
             seen = f"NODE_IPS is {', '.join(listed)}, and the members are {', '.join(sorted(members))}"
             raise BadInput(seen, why="a lab begins in order", todo="mend that first: ovnswap status says how")
@@ -243,15 +223,15 @@ def _order(members: tuple[str, ...], found: Cluster, values: Mapping[str, Any], 
     return listed
 
 
-def _versions(found: Cluster, values: Mapping[str, Any], told: list[str]) -> Versions:
+def _versions(found: Cluster, options: ClusterOptions, told: list[str]) -> Versions:
     """Releases from the options, else from the files, else the example's."""
-    versions = versions_of(values)
+    versions = versions_of(options)
     seen = found.view.versions if found.view is not None else Versions(kubernetes=versions.kubernetes)
     known = {"kubernetes": found.knows(Fact.KUBERNETES), "kube_ovn": bool(seen.kube_ovn), "ovs": bool(seen.ovs)}
-    taken = {name: getattr(seen, name) for name, is_known in known.items() if is_known and not values[name]}
+    taken = {name: getattr(seen, name) for name, is_known in known.items() if is_known and not getattr(options, name)}
     versions = replace(versions, **taken)
-    release = taken.get("kube_ovn") or values["kube_ovn"]
-    belongs = ovs_release(versions.kube_ovn) if release and not values["ovs"] and not known["ovs"] else ""
+    release = taken.get("kube_ovn") or options.kube_ovn
+    belongs = ovs_release(versions.kube_ovn) if release and not options.ovs and not known["ovs"] else ""
     versions = replace(versions, ovs=belongs or versions.ovs)
     as_there = f", as Kube-OVN {versions.kube_ovn} has it" if belongs else ""
     shown = ".".join(map(str, versions.kubernetes))
@@ -260,7 +240,7 @@ def _versions(found: Cluster, values: Mapping[str, Any], told: list[str]) -> Ver
         "kube_ovn": f"Kube-OVN is {versions.kube_ovn} (--kube-ovn)",
         "ovs": f"OVS is {versions.ovs}{as_there} (--ovs)",
     }
-    told += [words for name, words in guesses.items() if not values[name] and not known[name]]
+    told += [words for name, words in guesses.items() if not getattr(options, name) and not known[name]]
     return versions
 
 

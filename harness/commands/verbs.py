@@ -29,7 +29,12 @@ class VerbGroup(SectionGroup):
 
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
         if args and args[0] not in self.commands:
-            args = self._verb_first(args)
+            is_option = args[0].startswith("-")
+            verbs = [at for at, arg in enumerate(args) if arg in self._verbs and args[max(0, at - 1)] != VALUE_OF]
+            if not verbs and any(map(self.recognise, args if is_option else args[:1])):
+                args = [self.otherwise, *args]
+            elif verbs and is_option:
+                args = [args[verbs[0]], *args[: verbs[0]], *args[verbs[0] + 1 :]]
         return super().parse_args(ctx, args)
 
     def resolve_command(
@@ -47,15 +52,6 @@ class VerbGroup(SectionGroup):
     @property
     def _verbs(self) -> list[str]:
         return [name for name, command in self.commands.items() if not command.hidden]
-
-    def _verb_first(self, args: list[str]) -> list[str]:
-        verbs = self._verbs
-        named = [index for index, arg in enumerate(args) if arg in verbs and args[max(0, index - 1)] != VALUE_OF]
-        at = named[0] if named else None
-        if at is None:
-            known = args[:1] if not args[0].startswith("-") else args
-            return [self.otherwise, *args] if any(map(self.recognise, known)) else args
-        return [args[at], *args[:at], *args[at + 1 :]] if args[0].startswith("-") else args
 
 
 def check_subject(content: bytes | str, name: str, command: str) -> None:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 import click
 
@@ -12,7 +12,7 @@ from harness.cluster.preflight import OK, REFUSED, WARN, Check
 from harness.cluster.run_record import DONE, RunRecord
 from harness.commands import cluster
 from harness.commands.help_text import SectionCommand
-from harness.commands.options import cluster_options, details_option, output_options
+from harness.commands.options import ClusterOptions, cluster_options, details_option, output_options
 from harness.commands.output import check_writable, write
 from harness.commands.past_runs import change_on, describe, ways_on
 from harness.commands.same_cluster import completed
@@ -32,14 +32,14 @@ if TYPE_CHECKING:
 @output_options("text", "json")
 @details_option
 @click.pass_context
-def verify(context: click.Context, /, form: str | None, path: Path | None, details: bool, **values: Any) -> None:
+def verify(context: click.Context, /, form: str | None, path: Path | None, details: bool, **_: object) -> None:
     """Say whether a real cluster is as the last run was to leave it.
 
     Looks at members, addresses, labels, files and pods, and reads the run's copies of the databases to their end where
     they were written. -v says how to restore them. Changes nothing; exit code 1 if anything is wrong.
     """
     check_writable(path)
-    with cluster.opened(values) as executor:
+    with cluster.opened(ClusterOptions.of(context.params)) as executor:
         from harness.executors.kube import lease
 
         view = executor.view()
@@ -65,8 +65,8 @@ def _judge(executor: KubernetesExecutor, view: ClusterView, last: RunRecord | No
 
 
 def _members(view: ClusterView, last: RunRecord) -> list[Check]:
-    """The addresses that should be members after the run: the members before it, without the leaver, with the
-    newcomer."""
+    """The addresses that should be members after the run: the members before it, without the old node, with the
+    new node."""
     old = last.node if last.verb in ("remove", "replace") else ""
     new = last.spare if last.verb == "replace" else last.node if last.verb == "add" else ""
     wanted = ({*last.members} - {old}) | ({new} - {""})

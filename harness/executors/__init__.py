@@ -1,4 +1,4 @@
-"""Clusters on which a procedure runs; one package for each backend.
+"""Makes labs; one package for each backend. :func:`harness.executors.kube.connect` opens a real cluster.
 
 Backends are imported when they are asked for, so that ``sim`` needs nothing but this package.
 """
@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import importlib
 import importlib.util
-from pathlib import Path
 from typing import TYPE_CHECKING
 
 from harness.errors import BadInput
@@ -16,7 +15,6 @@ from harness.util import extras
 if TYPE_CHECKING:
     from harness.cluster.spec import ClusterSpec
     from harness.executor import LabExecutor
-    from harness.executors.kube.executor import KubernetesExecutor
     from harness.tape import Tape
 
 LAB_BACKENDS = ("sim", "ovsdb", "kind")
@@ -46,6 +44,12 @@ def unavailable(backend: str) -> str | None:
     raise BadInput(f"unknown backend {backend!r}", todo=f"choose from {', '.join(known)}")
 
 
+def require(backend: str) -> None:
+    """Raises :class:`BadInput`, with the line that installs what is missing, if ``backend`` can't run here."""
+    if (reason := unavailable(backend)) is not None:
+        raise BadInput(f"backend {backend} can't run here: {reason}")
+
+
 def load(backend: str) -> None:
     """Import what ``backend`` needs, so that :func:`create` does not have to."""
     if backend in LAB_BACKENDS + CLUSTER_BACKENDS:
@@ -58,9 +62,7 @@ def create(backend: str, spec: ClusterSpec, *, tape: Tape | None = None, keep: b
     ``tape`` decides a simulation's choices (default: the happy schedule); ``keep`` leaves files and processes behind
     when it is closed. Raises :class:`BadInput` for an unknown backend or one that can't run here.
     """
-    reason = unavailable(backend)
-    if reason is not None:
-        raise BadInput(f"backend {backend} can't run here: {reason}")
+    require(backend)
     if spec.members < 1 or spec.spares < 0:
         seen = f"a cluster with {spec.members} members and {spec.spares} spares"
         raise BadInput(f"{seen} can't be made", todo="ask for one member or more")
@@ -76,27 +78,3 @@ def create(backend: str, spec: ClusterSpec, *, tape: Tape | None = None, keep: b
     from harness.tape import Tape
 
     return SimulatedExecutor(spec, tape=tape or Tape())
-
-
-def connect(
-    kubeconfig: Path | None,
-    context: str | None,
-    allowed: str | None,
-    *,
-    namespace: str | None = None,
-    backups: Path | None = None,
-    may_create_pods: bool = False,
-) -> KubernetesExecutor:
-    """The cluster of a kubeconfig's ``context`` whose identity is ``allowed`` (the UID of its namespace kube-system).
-
-    ``backups`` is where copies of databases go; ``may_create_pods`` lets it look into nodes by short-lived pods. Raises
-    :class:`BadInput` if the cluster is not named twice, Refused if it is none that can be worked on.
-    """
-    reason = unavailable("kube")
-    if reason is not None:
-        raise BadInput(f"backend kube can't run here: {reason}")
-    from harness.executors.kube import executor
-
-    return executor.connect(
-        kubeconfig, context, allowed, namespace=namespace, backups=backups, may_create_pods=may_create_pods
-    )

@@ -11,6 +11,7 @@ import pytest
 from harness.cluster import DATABASES, Database, health
 from harness.cluster.spec import ClusterSpec
 from harness.commands import twin
+from harness.commands.options import ClusterOptions
 from harness.executors.ovsdb.executor import OvsdbExecutor
 from harness.executors.sim import database_files
 from harness.executors.sim.executor import SimulatedExecutor
@@ -20,7 +21,6 @@ from harness.rehearsal.case import Case
 from harness.rehearsal.single_run import Verdict
 
 pytestmark = pytest.mark.usefixtures("real_ovsdb")
-UNSAID = {**dict.fromkeys(("ovs", "kubernetes", "kube_ovn", "node_ips", "namespace")), "time_scale": 0.1}
 
 
 @pytest.fixture
@@ -44,7 +44,7 @@ def copied(tmp_path: Path) -> list[Path]:
 
 def test_the_simulator_goes_on_from_files_of_real_servers(copied: list[Path]) -> None:
     told = [database_files.tell(path, "3.1") for path in copied]
-    found = twin.of([str(path) for path in copied], UNSAID).spec
+    found = twin.of([str(path) for path in copied], ClusterOptions()).spec
     assert {address for _, address in found.nodes} == {one.host for one in told}
     with closing(SimulatedExecutor(found)) as lab:
         assert not health.all_problems(lab.view())

@@ -14,7 +14,6 @@ from click.testing import Result
 from support_api_server import UID, ApiServer, Socket, kubeconfig
 from support_cli import ovnswap
 
-from harness import executors
 from harness.executor import Capability, LabExecutor, Reply
 from harness.executors.kube import lease
 from harness.executors.kube.api import Api, connect
@@ -113,7 +112,7 @@ class Operators:
             self.opened.append(ClusterOfLab(lab, Api(connect(config, context), patience=0.0), backups))
             return self.opened[-1]
 
-        monkeypatch.setattr(executors, "connect", connected)
+        monkeypatch.setattr("harness.executors.kube.connect", connected)
 
     def type(self, *words: str, stdin: str = "") -> Result:
         """One command; ``apply`` and ``status`` are told that it is a real cluster."""

@@ -9,11 +9,11 @@ from functools import partial
 from pathlib import Path
 
 import pytest
-from test_cli_rehearse_from import values
 
 from harness import executors
 from harness.cluster.spec import ClusterSpec
 from harness.commands import twin
+from harness.commands.options import ClusterOptions
 from harness.evidence import Text, read_cluster
 from harness.executor import LabExecutor
 from harness.procedures.binding import Binding
@@ -53,7 +53,7 @@ def test_a_lab_like_a_cluster_has_what_a_plan_for_it_names(
     wanted = Wanted("guarded", "replace", "kube-ovn-control-plane2", "kube-ovn-control-plane4")
     plan, bound = make(wanted, known.view, (known.files or {}).get), Binding.of(known.view)
     assert bound.clusters["nb"].startswith("a1b27dad")
-    with closing(make_lab(twin.of([str(path)], values()).spec)) as lab:
+    with closing(make_lab(twin.of([str(path)], ClusterOptions()).spec)) as lab:
         view = lab.view()
         assert [node.address for node in view.nodes] == [f"10.20.30.{number}" for number in range(3, 7)]
         assert bound.differs(view) == ""

@@ -14,7 +14,6 @@ import pytest
 from click.testing import CliRunner
 from support_door import BEGAN, LabApi, LabJob
 
-from harness import executors
 from harness.cli import cli
 from harness.cluster import CENTRAL, DATABASES, Report, health, run_record
 from harness.cluster.addresses import split_list
@@ -22,6 +21,7 @@ from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.spec import ClusterSpec
 from harness.commands import operate
 from harness.commands import plan as plan_command
+from harness.executors import kube
 from harness.executors.kube import discovery, lease, node_directory, ovsdb_commands, pod_exec
 from harness.executors.kube import executor as kube_executor
 from harness.executors.sim import client as sim_client
@@ -186,7 +186,7 @@ class World:
         for name, value, *modules in (
             ("time", clock, kube_executor, node_directory),
             ("Job", LabJob, pod_exec, ovsdb_commands),
-            ("connect", self._connect, executors),
+            ("connect", self._connect, kube),
             ("look", lambda *_: (None, self.runs), lease),
             ("read", lambda *_: None, lease),
             ("durations", lambda *_: UNKNOWN, operate, plan_command),

@@ -19,6 +19,7 @@ from harness.cluster import DATABASES, Database, health
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.spec import EXAMPLE_VERSIONS, ClusterSpec
 from harness.commands import twin
+from harness.commands.options import ClusterOptions
 from harness.commands.runbooks import Book, bound
 from harness.errors import BadInput, ExitCode
 from harness.executors.sim import database_files
@@ -39,11 +40,6 @@ kube-ovn-control-plane2 Ready control-plane 1d v1.27.3 172.18.0.5
 kube-ovn-control-plane3 NotReady control-plane 1d v1.27.3 172.18.0.4
 spare Ready <none> 1d v1.27.3 172.18.0.9
 """
-
-
-def values(**given: Any) -> dict[str, Any]:
-    unsaid = dict.fromkeys(("ovs", "kubernetes", "kube_ovn", "node_ips", "namespace"))
-    return {**unsaid, "time_scale": 0.1, **given}
 
 
 @pytest.fixture(scope="module")
@@ -254,7 +250,7 @@ def ends(page: str, *options: str) -> list[str]:
 def test_the_twin_has_the_nodes_their_order_timer_and_releases(tmp_path: Path) -> None:
     nodes = tmp_path / "nodes.txt"
     nodes.write_text(NODES.replace("NotReady", "Ready"))
-    found = twin.of([*PASTED, str(nodes)], values(kube_ovn="v1.12.0")).spec
+    found = twin.of([*PASTED, str(nodes)], ClusterOptions(kube_ovn="v1.12.0")).spec
     assert found.nodes == (
         ("kube-ovn-control-plane", "172.18.0.3"),
         ("kube-ovn-control-plane2", "172.18.0.5"),
@@ -272,14 +268,14 @@ def test_the_twin_has_the_nodes_their_order_timer_and_releases(tmp_path: Path) -
 
 
 def test_statuses_alone_name_nodes_by_their_addresses() -> None:
-    found = twin.of(PASTED[1:], values()).spec
+    found = twin.of(PASTED[1:], ClusterOptions()).spec
     assert [name for name, _ in found.nodes] == ["172.18.0.3", "172.18.0.4", "172.18.0.5"]
 
 
 def test_a_node_that_is_down_is_down_in_the_twin(tmp_path: Path) -> None:
     nodes = tmp_path / "nodes.txt"
     nodes.write_text(NODES)
-    found = twin.of([*PASTED, str(nodes)], values()).spec
+    found = twin.of([*PASTED, str(nodes)], ClusterOptions()).spec
     assert found.down == ("kube-ovn-control-plane3",)
     with closing(opened(Case(Wanted("guarded", "remove", LEAVER), found))) as lab:
         node = lab.view().node("kube-ovn-control-plane3")
@@ -320,7 +316,7 @@ def test_a_cluster_of_ipv6_addresses_has_a_twin_too(tmp_path: Path) -> None:
     for path in PASTED:
         paths.append(tmp_path / Path(path).name)
         paths[-1].write_text(Path(path).read_text().replace("172.18.0.", "fd00:10::"))
-    found = twin.of([str(path) for path in paths], values()).spec
+    found = twin.of([str(path) for path in paths], ClusterOptions()).spec
     assert found.nodes == (
         ("kube-ovn-control-plane", "fd00:10::3"),
         ("kube-ovn-control-plane2", "fd00:10::5"),
@@ -328,7 +324,7 @@ def test_a_cluster_of_ipv6_addresses_has_a_twin_too(tmp_path: Path) -> None:
     )
     summary = single_run.run(Case(Wanted("guarded", "remove", LEAVER), found))
     assert summary.verdict is Verdict.DONE, summary.reasons
-    unnamed = twin.of([str(path) for path in paths[1:]], values()).spec
+    unnamed = twin.of([str(path) for path in paths[1:]], ClusterOptions()).spec
     assert [name for name, _ in unnamed.nodes] == ["fd00-10--3", "fd00-10--4", "fd00-10--5"]
 
 
@@ -336,7 +332,7 @@ def test_a_cluster_of_ipv6_addresses_has_a_twin_too(tmp_path: Path) -> None:
 
 
 def test_a_twin_goes_on_from_the_files(copied: dict[tuple[str, Database], Path]) -> None:
-    found = twin.of([str(path) for path in copied.values()], values()).spec
+    found = twin.of([str(path) for path in copied.values()], ClusterOptions()).spec
     assert len(found.files) == 6
     assert [address for _, address in found.nodes] == ["172.18.0.3", "172.18.0.4", "172.18.0.5"]
     told = {(host, db): database_files.tell(path, "3.1") for (host, db), path in copied.items()}
@@ -366,7 +362,7 @@ def disk_of(path: Path, database: Database) -> Any:
 
 def test_one_file_of_each_database_is_enough(copied: dict[tuple[str, Database], Path]) -> None:
     paths = [str(copied["172.18.0.4", database]) for database in DATABASES]
-    found = twin.of([*paths, PASTED[0]], values()).spec
+    found = twin.of([*paths, PASTED[0]], ClusterOptions()).spec
     assert [name for name, _ in found.nodes] == [
         "kube-ovn-control-plane",
         "kube-ovn-control-plane2",
@@ -377,7 +373,7 @@ def test_one_file_of_each_database_is_enough(copied: dict[tuple[str, Database], 
 
 
 def test_the_same_files_give_the_same_run(copied: dict[tuple[str, Database], Path]) -> None:
-    found = twin.of([str(path) for path in copied.values()], values()).spec
+    found = twin.of([str(path) for path in copied.values()], ClusterOptions()).spec
     case = Case(Wanted("guarded", "remove", "172.18.0.3"), found, seed=3)
     assert single_run.run(case).digest == single_run.run(case).digest
 
@@ -411,7 +407,7 @@ def test_addresses_of_ssl_are_taken_for_those_of_the_lab(
 
 def refused(*paths: str, **given: Any) -> str:
     with pytest.raises(BadInput) as caught:
-        twin.of(paths, values(**given))
+        twin.of(paths, ClusterOptions(**given))
     assert "\n" not in str(caught.value)
     return str(caught.value)
 
@@ -466,6 +462,6 @@ def test_the_files_say_who_there_is(option: str) -> None:
 
 
 def test_example_releases_are_assumed_and_said() -> None:
-    found = twin.of(PASTED, values())
+    found = twin.of(PASTED, ClusterOptions())
     assert found.spec.versions == EXAMPLE_VERSIONS
     assert any("Kube-OVN is v1.13.15" in words for words in found.assumptions)

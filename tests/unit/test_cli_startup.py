@@ -53,6 +53,12 @@ def test_a_plan_from_text_needs_neither_a_lab_nor_a_terminal() -> None:
     assert not HEAVY & modules
 
 
+def test_the_status_of_a_text_needs_neither_the_simulator_nor_the_runner() -> None:
+    modules = loaded("status", *TEXT)
+    assert "harness.commands.snapshot" in modules
+    assert not {*HEAVY, "harness.commands.labs", "harness.runner"} & modules
+
+
 def test_an_explanation_needs_no_reader_of_runbooks() -> None:
     modules = loaded("explain", "NO-KICK")
     assert "harness.commands.explain" in modules

@@ -118,7 +118,7 @@ def test_too_little_memory_is_no_bug(monkeypatch: pytest.MonkeyPatch) -> None:
     def read(*_: object, **_options: object) -> None:
         raise MemoryError
 
-    monkeypatch.setattr("harness.commands.source.read_cluster", read)
+    monkeypatch.setattr("harness.commands.snapshot.read_cluster", read)
     result = ovnswap("status", str(CLUSTER))
     assert "too little memory" in complaint(result)
     assert result.exit_code == ExitCode.FAILED

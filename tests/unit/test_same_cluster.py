@@ -11,11 +11,12 @@ import pytest
 from support_cli import PAGE, ovnswap
 
 from harness.commands import same_cluster
+from harness.commands.options import ClusterOptions
 from harness.commands.same_cluster import Cluster, completed
 
 LOST = PAGE.parent / "clusters" / "majority-lost.txt"
 GONE = "--gone kube-ovn-control-plane2 --gone kube-ovn-control-plane3"
-REAL = same_cluster.real({"kube_context": "prod", "namespace": None})
+REAL = same_cluster.real(ClusterOptions(kube_context="prod"))
 FILE = Cluster(("my file",), ("--backend", "kube", "--context", "NAME"), ("--context", "NAME"))
 
 
