@@ -34,7 +34,7 @@ _POD_ON = re.compile("\0([^\0]*)\0")
 @dataclass(frozen=True, slots=True)
 class CommandLine:
     """One line. ``by_hand``: why a script can't run it (another node, a condition, something to fill in), or "";
-    ``until``: what must be seen before the next line."""
+    ``until``: what must be seen before the next line, or, from "if" or "then" on, what to do before it."""
 
     command: str
     until: str = ""

@@ -60,7 +60,7 @@ class ClearFiles(Step):
         path = '{.spec.template.spec.volumes[?(@.name=="host-config-ovn")].hostPath.path}'
         printed = lines.set_aside(path, *DATABASES) + '{"\\n"}'
         look = f"kubectl get deployment {CENTRAL} -n {word(view.namespace)} -o jsonpath='{printed}'"
-        return (f"{look}  # until what it prints is typed on {clean(self.node)}",)
+        return (f"{look}  # then, on {clean(self.node)}, type the line that this prints",)
 
     def idle(self, view: ClusterView, files: Callable[[str], NodeFiles]) -> bool:
         return not files(self.node).databases

@@ -206,7 +206,7 @@ class Typist:
             return  # it has been replaced meanwhile
         if answer.code and not re.match(r"(for p in .*; )?kubectl (get|ko|exec|wait)", command):
             raise Stopped(f"{command}: {answer.out.strip()}")
-        if printed := re.fullmatch(r"what it prints is typed on (\S+)", line.until):
+        if printed := re.fullmatch(r"then, on (\S+), type the line that this prints", line.until):
             Shell(Inside(self._lab, printed[1]).commands()).run(answer.out)
         elif not self._read(line.until, answer.out) and line.until and not isinstance(step, AwaitInOrder):
             self._until(line.until, before)

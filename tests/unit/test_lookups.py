@@ -65,7 +65,7 @@ RENAMED = (
 def test_no_directory_is_removed_by_guess() -> None:
     lines = lines_of(untold(Fact.DIRECTORY), ClearFiles)
     assert [line.partition("  # ")[2] for line in lines] == [
-        f"until what it prints is typed on {node}" for node in (D, C)
+        f"then, on {node}, type the line that this prints" for node in (D, C)
     ]
     assert not any("/etc/origin" in line or line.startswith("rm") for line in lines)
     assert lines_of(untold(Fact.LABEL), ClearFiles)[0] == on_node(D, "172.18.0.6", RENAMED.format("/etc/origin/ovn"))
