@@ -193,7 +193,7 @@ def _changed(view: ClusterView, old: Node | None, new: Node | None, options: Opt
 
 
 def _reason(view: ClusterView, old: Node | None, new: Node | None, best: Found) -> str:
-    """Why the order is as it is, in a few words."""
+    """Why the kicks stand where they stand, in one sentence."""
     adds = "its pod first, held until it is a caught-up voter in both databases; then the others, one at a time"
     if old is None:
         return adds
@@ -202,11 +202,17 @@ def _reason(view: ClusterView, old: Node | None, new: Node | None, best: Found) 
     if not _alive(view, old):
         why = "a newcomer beside it would only raise the majority" if new else "its pod would block the rollout"
         return f"{'remove' if new else 'kick'} first: {old.name} is not alive in both databases, and {why}"
+    voters = best.change.after.bit_count() + 1
+    spare, without = margin(voters, voters), margin(voters - 1, voters - 1)
+    tolerated = f"{voters} servers tolerate {spare} failure{'s' * (spare != 1)}"
     if [verb for verb in best.verbs if verb in (Verb.KICK_SB, Verb.ROLL)][-1:] != [Verb.ROLL]:
         first = f"{'add' if new else 'addresses'} first, kick when {old.name}'s pod is gone"
-        return f"{first}: every restart happens while all voters exist"
+        why = f", as {tolerated} and {voters - 1} would tolerate {without}" if without < spare else ""
+        return f"{first}: every restart happens while all voters exist{why}"
     first = f"add first, and kick {old.name} before the others restart" if new else "kick first"
-    return f"{first}: without it as many servers may fail"
+    if without < spare:
+        return f"{first}: this is the safest order from the state that the cluster is in"
+    return f"{first}: {tolerated}, as do {voters - 1}, so keeping it would only cost restarts"
 
 
 def _checks(

@@ -23,6 +23,7 @@ def test_it_has_what_a_review_board_asks_for(tmp_path: Path) -> None:
     assert len(page.splitlines()) < 80, "two pages"
     for words in (
         "Asked by: ____ Approved by: ____ Change: ____",
+        "before the others restart: 4 servers tolerate 1 failure, as do 3, so keeping it would only cost restarts",
         "The longest that a write waits: to nb ",
         "ovs-ovn restarts on 4 nodes in turn: pods there lose packets",
         "`ovnswap abort --back` leads back to the members that there were before",

@@ -109,3 +109,32 @@ def test_of_two_replica_sets_of_equal_size_the_newer_grows() -> None:
     held = State(0b11, 0b11, (old, new, 0, 0), labels=new, listed=new, made=old, replicas=2, held=True)
     [scaled] = [step for step in Change(held, new).moves(held) if step.command == Command(Verb.SCALE, 3)]
     assert scaled.state.pods == (old, new, new, 0)
+
+
+class KicksFirst(Change):
+    def moves(self, state):
+        waits = (state.nb | state.sb) & ~self.after
+        return [step for step in super().moves(state) if not (waits and step.cost.restarts)]
+
+
+class KicksLast(Change):
+    def moves(self, state):
+        waits = any(self.after >> node & 1 and state.pods[node] != self.after for node in self.nodes)
+        return [step for step in super().moves(state) if not (waits and step.command.verb <= Verb.KICK_SB)]
+
+
+@pytest.mark.parametrize(
+    ("forced", "members", "verb", "steered", "its", "ours"),
+    [
+        (KicksFirst, 3, "remove", True, (60, 6, 2), (0, 96, 3)),
+        (KicksFirst, 5, "remove", True, (0, 120, 4), (0, 0, 5)),
+        (KicksLast, 4, "remove", True, (0, 90, 4), (0, 90, 3)),
+        (KicksLast, 3, "replace", True, (0, 62, 3), (0, 62, 2)),
+        (KicksLast, 4, "remove", False, (0, 180, 7), (0, 90, 3)),
+        (KicksLast, 3, "replace", False, (0, 122, 5), (0, 62, 2)),
+    ],
+)
+def test_no_one_order_is_best_for_all_sizes(forced, members, verb, steered, its, ours) -> None:
+    usual = change(members, verb)
+    found = [best(kind(usual.first, usual.after, steered=steered, careful=True)).cost[:3] for kind in (forced, Change)]
+    assert found == [its, ours]
