@@ -621,7 +621,8 @@ stopped() {
   if [ "$1" = 3 ]; then
     say "STOPPED at step $next. Look at the cluster, and make the plan anew."
   else
-    say "STOPPED at step $next. To go on there: sh plan.sh $next"
+    case $- in *i*) script=plan.sh ;; *) script=$0 ;; esac
+    say "STOPPED at step $next. To go on there: sh $script $next"
   fi
 }
 # note STATE: for ovnswap status in another terminal. It is the record that

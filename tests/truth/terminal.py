@@ -20,6 +20,7 @@ from .lab import Lab
 from .shell import Shell
 
 PROGRAM = """#!/bin/sh
+trap '' INT  # or the thread would wait for ever to answer
 exec 9>'{at}/lock'
 flock 9
 {{ printf '%s\\036' "${{0##*/}}" "$@"; }} >'{at}/asked'
@@ -41,6 +42,9 @@ class Terminal:
         self.calls: list[list[str]] = []
         self.screen = ""
         self.unknown: list[str] = []
+        self.interrupt_after = ""
+        """Ctrl-C is pressed during the first call of kubectl that has these words."""
+        self._terminal, self._interrupted = -1, threading.Event()
         for name in ("asked", "code"):
             os.mkfifo(path / name)
         (path / "bin").mkdir()
@@ -74,6 +78,10 @@ class Terminal:
             return Answer(0, "")
         self.calls.append(words[1:])
         self.lab.sleep(TAKES)
+        if self.interrupt_after and self.interrupt_after in " ".join(words):
+            self.interrupt_after = ""
+            os.write(self._terminal, b"\x03")
+            assert self._interrupted.wait(60)
         return kubectl(words[1:])
 
     def run(self, command: Sequence[str], pasted: Sequence[str] = (), go: int = 1000, *, old: bool = False) -> int:
@@ -91,6 +99,7 @@ class Terminal:
         if pid == 0:
             os.chdir(self.path)
             os.execvpe(command[0], list(command), env)
+        self._terminal = terminal
         seen, left, typed = "", list(pasted), b""
         while any(ready := select.select([terminal], [terminal] if typed else [], [], 120)[:2]):
             if ready[1]:
@@ -101,6 +110,8 @@ class Terminal:
                 seen += os.read(terminal, 65536).decode(errors="replace")
             except OSError:
                 break
+            if "^C" in seen:
+                self._interrupted.set()
             if seen.endswith(PROMPT):
                 for node, line in re.findall(r"On ([a-z0-9.-]+),(?: [^:\r\n]*,)? type: +([^\r\n]+)", seen):
                     Shell(Inside(self.lab, node).commands()).run(line)

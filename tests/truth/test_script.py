@@ -183,6 +183,18 @@ def test_a_script_stops_where_something_is_wrong_and_goes_on_there(tmp_path: Pat
     assert changes(terminal) == []
 
 
+@pytest.mark.parametrize("shell", ["sh", "bash"])
+def test_ctrl_c_in_a_rollout_holds_it_and_says_how_to_go_on(shell: str, tmp_path: Path) -> None:
+    lab = cluster()
+    (tmp_path / "go.sh").write_text(script_for(lab, "remove"))
+    with Terminal(lab, tmp_path) as terminal:
+        terminal.interrupt_after = "rollout resume"
+        assert terminal.run([shell, "go.sh"]) == 130
+    assert terminal.unknown == []
+    assert terminal.screen.endswith("STOPPED at step 9. To go on there: sh go.sh 9\r\n"), terminal.screen[-500:]
+    assert lab.view().workload("ovn-central").paused
+
+
 def test_a_kubectl_that_does_not_answer_is_not_taken_for_a_lost_label(tmp_path: Path) -> None:
     (tmp_path / "kubectl").write_text("#!/bin/sh\necho 'the connection was refused' >&2; exit 1\n")
     (tmp_path / "kubectl").chmod(0o755)
