@@ -211,9 +211,10 @@ def outcome_page(run: Outcome, typed: str) -> Page:
     recording = recorder.recording(run.backend, run.word, reasons, run.history)
     without = " and ".join(name for name, value in run.lowest.items() if value < 0)  # a run can finish all the same
     facts = [
+        ("command", typed),
+        ("where", run.where),
         ("procedure", run.plan.procedure),
         ("plan's digest", run.plan.digest),
-        ("where", run.where),
         ("began", run.began),
         ("ended", run.ended),
         ("journal", run.journal),
@@ -224,7 +225,6 @@ def outcome_page(run: Outcome, typed: str) -> Page:
         verdict=ASKED if run.exit_code is ExitCode.STOPPED_SAFE else run.word,
         summary=(first.partition("; ")[2] or first) + (without and f"; for a time {without} had no majority"),
         facts=tuple(facts),
-        replay=(typed,),
         tables=(table_of(lines),),
         runs=(Run("What was done", (Shown(recording, run.where),)),),
     )

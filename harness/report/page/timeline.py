@@ -4,6 +4,7 @@ writes, on one axis."""
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
+from itertools import groupby
 from typing import TypeVar
 
 from markupsafe import Markup
@@ -110,7 +111,8 @@ class _Chart:
         self._client(database)
 
     def _lane(self, lane: Lane) -> Iterator[Markup]:
-        for began, ended, seen in spans(lane.seen, self._ended):
+        changes = [next(alike) for _, alike in groupby(lane.seen, lambda seen: (seen.role, seen.term, seen.sid))]
+        for began, ended, seen in spans(changes, self._ended):
             left, wide = self._x(began), self._x(ended) - self._x(began)
             role = seen.role if seen.role in ROLES else "left" if seen.role else "silent"
             shown = seen.role or "no answer"
@@ -144,6 +146,7 @@ class _Chart:
                 marks.append(box(left, zero, wide, height, "below", f"{clock(began)}: no majority"))
             else:
                 words = f"{clock(began)}: {left_over} more may fail"
+                height = max(height, 5.0)  # no server to spare is what a reader looks for
                 marks.append(box(left, zero - height - 1, wide, height + 2, f"above m{min(left_over, 2)}", words))
         self._row("may still fail", *marks, height=(top - bottom) * UNIT + 14)
 
