@@ -209,6 +209,8 @@ def _help(error: click.ClickException) -> str:
     context = getattr(error, "ctx", None)
     extra = re.search(r"unexpected extra argument \((\S+)\)", error.format_message())
     file = f" -> ovnswap status {extra[1]} reads that file" if extra is not None and Path(extra[1]).is_file() else ""
+    if named := re.search(r"'--output': '([\w./-]+\.\w+)' is not", error.format_message()):
+        file = f" -> -f {named[1]} writes that file"
     return f"{file} (see {context.command_path} -h)" if context is not None else file
 
 

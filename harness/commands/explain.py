@@ -74,7 +74,8 @@ def entry_of(name: str) -> Explanation:
         known |= {entry.id.lower(): entry for entry in further()}
     if name.lower() in known:
         return known[name.lower()]
-    near = [known[one].id for one in difflib.get_close_matches(name.lower(), known, cutoff=0.7)]
+    ids = {"faults": "faults"} | {key: entry.id for key, entry in known.items()}
+    near = [ids[one] for one in difflib.get_close_matches(name.lower(), ids, cutoff=0.7)]
     todo = f"ovnswap explain {near[0]}" if near else "ovnswap explain lists them"
     raise BadInput(f"there is no condition {name!r}", todo=todo)
 

@@ -366,7 +366,7 @@ def seconds_of(text: str) -> float:
     match = re.fullmatch(r"([0-9]+(?:\.[0-9]+)?)([smh]?)", text.strip())
     seconds = float(match[1]) * {"": 1, "s": 1, "m": 60, "h": 3600}[match[2]] if match else 0.0
     if seconds <= 0:
-        raise BadInput(f"{text!r} is no time budget", why="it must be more than nothing", todo="--time-budget 60s")
+        raise BadInput(f"{text!r} is no time budget", why="a number above 0, with s, m or h", todo="--time-budget 60s")
     return seconds
 
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import shlex
 from difflib import get_close_matches
 from pathlib import Path
 
@@ -28,6 +29,9 @@ class VerbGroup(SectionGroup):
         return False
 
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
+        subjects = [at for at, word in enumerate(args) if word in self._verbs or self.recognise(word)]
+        if args[:1] == ["-f"] and subjects == [1] and args[1] not in self._verbs:  # as with kubectl apply -f
+            raise BadInput("-f names a file to write", todo=f"{ctx.command_path} {shlex.join(args[1:])}")
         if args and args[0] not in self.commands:
             is_option = args[0].startswith("-")
             verbs = [at for at, arg in enumerate(args) if arg in self._verbs and args[max(0, at - 1)] != VALUE_OF]
@@ -42,7 +46,7 @@ class VerbGroup(SectionGroup):
     ) -> tuple[str | None, click.Command | None, list[str]]:
         """Explains a wrong word before click does: it may be a file in the wrong place, or the misspelt name of one."""
         verbs, word = self._verbs, args[0]
-        if word not in self.commands and not self.otherwise and Path(word).is_file():
+        if word not in self.commands and not self.otherwise and Path(word).exists():
             ctx.fail(f"a file stands last: {ctx.command_path} {'|'.join(verbs)} NODE {word}")
         if word not in self.commands and not get_close_matches(word, verbs):
             file = f"there is no file {word!r}, nor is it" if self.otherwise else f"{word!r} is not"

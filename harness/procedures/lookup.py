@@ -18,7 +18,9 @@ def node(view: ClusterView, name: str) -> Node:
     if is_ip(name):
         return _at(view, name)
     if not _NAME.fullmatch(name):
-        raise BadInput(f"{name!r} is no node name", why="lower-case letters, digits, - and .", todo="kubectl get nodes")
+        meant = [one for one in re.split("[,/ ]+", name.lower()) if view.node(one) is not None]  # node/NAME, or A,B
+        todo = f"type {meant[0]}{'; a plan is for one node' * (len(meant) > 1)}" if meant else "kubectl get nodes"
+        raise BadInput(f"{name!r} is no node name", why="lower-case letters, digits, - and .", todo=todo)
     found = view.node(name)
     if found is None:
         known = ", ".join(sorted(n.name for n in view.nodes)) or "none"

@@ -282,3 +282,21 @@ def test_dry_run_needs_no_value() -> None:
     for words in (("apply", "remove", LEAVER, "--dry-run"), ("apply", "--dry-run", "remove", LEAVER)):
         assert f"ovnswap plan remove {LEAVER} shows what would be done" in complaint(ovnswap(*words))
     assert "'client' is not 'server'" in complaint(ovnswap("apply", "remove", LEAVER, "--dry-run", "client"))
+
+
+@pytest.mark.parametrize(
+    ("typed", "way_on"),
+    [
+        ("apply -f plan.json --yes", "-> ovnswap apply plan.json --yes"),
+        (f"plan remove {LEAVER} -o plan.md", "-> -f plan.md writes that file"),
+        (f"plan remove node/{LEAVER} PAGE", f"-> type {LEAVER}"),
+        (f"plan remove {LEAVER.upper()} PAGE", f"-> type {LEAVER}"),
+        (f"plan remove {LEAVER},kube-ovn-control-plane3 PAGE", "a plan is for one node"),
+        ("plan .", "a file stands last"),
+        ("explain fault", "-> ovnswap explain faults"),
+    ],
+)
+def test_a_habit_of_other_tools_leads_on(typed: str, way_on: str) -> None:
+    result = ovnswap(*(word for one in typed.split() for word in (TEXT if one == "PAGE" else [one])))
+    assert result.exit_code == ExitCode.USAGE
+    assert way_on in complaint(result)
