@@ -57,7 +57,15 @@ class RunControl:
         self.plan = plan
         self._conditions = conditions
         self._say = say
-        self._until = _step_named(plan, conditions.until) if conditions.until else len(plan.steps)
+        words, titles = conditions.until.casefold(), [step.title.casefold() for step in plan.steps]
+        named = [n for n, title in enumerate(titles, 1) if words == title]
+        named = named or [n for n, title in enumerate(titles, 1) if words in title]
+        if words.isdecimal():
+            named = [int(words)] * (1 <= int(words) <= len(titles))
+        if words and not named:
+            seen = f"--until {conditions.until}: the plan has no such step"
+            raise BadInput(seen, todo=f"a number from 1 to {len(plan.steps)}, or words of a step's title")
+        self._until = named[-1] if words else len(titles)
         self._resting: tuple[bool, ...] = ()
         self._known: frozenset[str] | None = None
         self.reason = ""
@@ -176,19 +184,6 @@ class RunControl:
             if not click.confirm(question, default=True, err=True):
                 self.ask("you said no")
         return self.reason if resting else ""
-
-
-def _step_named(plan: Plan, words: str) -> int:
-    """The last step that ``--until`` means."""
-    if words.isdecimal() and 1 <= int(words) <= len(plan.steps):
-        return int(words)
-    titles = [step.title.casefold() for step in plan.steps]
-    found = [n for n, title in enumerate(titles, 1) if words.casefold() == title]
-    found = found or [n for n, title in enumerate(titles, 1) if words.casefold() in title]
-    if not found or words.isdecimal():
-        seen = f"--until {words}: the plan has no such step"
-        raise BadInput(seen, todo=f"a number from 1 to {len(plan.steps)}, or words of a step's title")
-    return found[-1]
 
 
 def gently(control: RunControl) -> AbstractContextManager[None]:

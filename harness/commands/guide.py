@@ -20,7 +20,7 @@ from harness.commands.output import say
 from harness.commands.run_options import Run, control_options, traces_options
 from harness.commands.source import ClusterSource
 from harness.commands.traces import record_of
-from harness.errors import BadInput, NothingToDo, OvnswapError, PlanStale, Refused
+from harness.errors import NothingToDo, OvnswapError, PlanStale, Refused
 from harness.procedures.plan import Plan, safe_points
 from harness.procedures.wanted import Wanted
 from harness.procedures.ways_out import plan_for
@@ -152,28 +152,23 @@ class _Walk:
                 return False
             if answer == "s" or (step.unseen and not answer):
                 return True
-            if not self._answered(answer, step):
+            try:
+                if answer == "r" and self.work is not None:
+                    Runner(self.work.executor, Plan("guided", self.asked.verb, None, None, (step,))).run()
+                elif answer and self.read is not None and Path(answer).exists():
+                    self.read(answer)
+                elif answer or self.read is not None:
+                    nor = ", nor a file" * bool(answer and self.read)
+                    say(f"{clean(answer) or 'Enter'} is none of the answers{nor}")
+                    continue
+            except OvnswapError as error:
+                say(f"that did not work: {error}")
                 continue
             view, files = self.look()
             waits = "" if step.unseen else awaited(step, view, files)
             if not waits:
                 return True
             say(f"not done yet: {clean(waits)}")
-
-    def _answered(self, answer: str, step: Step) -> bool:
-        """Whether there is something new to look at."""
-        try:
-            if answer == "r" and self.work is not None:
-                Runner(self.work.executor, Plan("guided", self.asked.verb, None, None, (step,))).run()
-            elif answer and self.read is not None and Path(answer).exists():
-                self.read(answer)
-            elif answer or self.read is not None:
-                say(f"{clean(answer) or 'Enter'} is none of the answers" + ", nor a file" * bool(answer and self.read))
-                return False
-        except (BadInput, OvnswapError) as error:
-            say(f"that did not work: {error}")
-            return False
-        return True
 
 
 add_verbs(guide, _options, _guide)

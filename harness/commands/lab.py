@@ -9,8 +9,8 @@ import shutil
 import signal
 import subprocess
 import time
-from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import closing, contextmanager, suppress
+from collections.abc import Mapping, Sequence
+from contextlib import closing, suppress
 from dataclasses import replace
 from pathlib import Path
 from typing import cast
@@ -165,10 +165,32 @@ def status(watch: bool) -> None:
     with held():
         from harness.lab_api import remote
     folder = remote.running(os.environ)
+
+    def look() -> list[str]:
+        return list(remote.ask(folder, "status", {})["lines"])
+
     if not watch:
-        write("\n".join(remote.ask(folder, "status", {})["lines"]), None)
+        write("\n".join(look()), None)
         return
-    _watch(lambda: remote.ask(folder, "status", {})["lines"])
+    # On a terminal the picture is drawn again, always with the client's line; elsewhere what is new is printed.
+    console = progress_console()
+    if may_redraw(console):
+        from rich.live import Live
+        from rich.text import Text
+
+        with Live(console=console, auto_refresh=False, screen=True) as live:
+            while True:
+                *shown, client = (Text(line).wrap(console, console.width) for line in look())
+                above = [one for lines in shown for one in lines][: console.height - len(client)]
+                live.update(Text("\n").join([*above, *client]), refresh=True)
+                time.sleep(AGAIN)
+    before: list[str] = []
+    while True:
+        lines = look()
+        if lines[:-1] != before:
+            write("\n".join([*lines, ""]), None)
+        before = lines[:-1]
+        time.sleep(AGAIN)
 
 
 @lab.command()
@@ -211,28 +233,6 @@ def event(name: str | None, file: Path | None, wait: bool) -> None:
             return
         time.sleep(AGAIN)
         answer = remote.ask(folder, "event", {"since": told})
-
-
-def _watch(look: Callable[[], list[str]]) -> None:
-    """On a terminal the picture is drawn again, always with the client's line; elsewhere what is new is printed."""
-    console = progress_console()
-    if may_redraw(console):
-        from rich.live import Live
-        from rich.text import Text
-
-        with Live(console=console, auto_refresh=False, screen=True) as live:
-            while True:
-                *shown, client = (Text(line).wrap(console, console.width) for line in look())
-                above = [one for lines in shown for one in lines][: console.height - len(client)]
-                live.update(Text("\n").join([*above, *client]), refresh=True)
-                time.sleep(AGAIN)
-    before: list[str] = []
-    while True:
-        lines = look()
-        if lines[:-1] != before:
-            write("\n".join([*lines, ""]), None)
-        before = lines[:-1]
-        time.sleep(AGAIN)
 
 
 def _practise(
@@ -304,8 +304,11 @@ def _run(command: Sequence[str], environment: Mapping[str, str]) -> int:
     running: subprocess.Popen[bytes] | None = None
     with handled(lambda _number, _frame: None, (signal.SIGINT,)):  # the command heeds it
         try:
-            with _postponed(signal.SIGTERM, signal.SIGHUP):  # else nobody would end what Popen is just starting
+            heard: list[int] = []  # these take effect afterwards, or nobody would end what Popen is just starting
+            with handled(lambda number, _frame: heard.append(number), (signal.SIGTERM, signal.SIGHUP)):
                 running = subprocess.Popen(command, env=environment)
+            for signalled in heard:
+                signal.raise_signal(signalled)
             code = running.wait()
         except OSError as error:
             raise BadInput(f"can't run {command[0]}: {error.strerror}", todo="name a program behind --") from None
@@ -316,14 +319,3 @@ def _run(command: Sequence[str], environment: Mapping[str, str]) -> int:
                     with suppress(subprocess.TimeoutExpired):
                         running.wait(HEEDS)
     return code if code >= 0 else 128 - code
-
-
-@contextmanager
-def _postponed(*numbers: signal.Signals) -> Iterator[None]:
-    """These signals take effect after the block. What is started in it heeds them at once, unlike in
-    :func:`harness.util.signals.held`."""
-    heard: list[int] = []
-    with handled(lambda number, _frame: heard.append(number), numbers):
-        yield
-    for number in heard:
-        signal.raise_signal(number)

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 import click
 
@@ -23,9 +22,6 @@ from harness.report.overview import overview
 from harness.runner.runner import CHANGES
 from harness.util.shell import word
 
-if TYPE_CHECKING:
-    from harness.executors.kube.executor import KubernetesExecutor
-
 
 @click.command(cls=SectionCommand)
 @cluster_options
@@ -44,24 +40,21 @@ def verify(context: click.Context, /, form: str | None, path: Path | None, detai
 
         view = executor.view()
         runs = lease.look(executor.api, executor.installation.namespace)[1]
-        checks = [*_judge(executor, view, runs[-1] if runs else None)]
+        last, files = runs[-1] if runs else None, cluster.files(executor, view)
+        if last is None:
+            checks = [Check("RUN", OK, "this cluster remembers no run"), *diagnose(view, files)]
+        elif last.state == DONE:
+            members = _members(view, last) if last.verb in CHANGES else []
+            checks = [*members, *diagnose(view, files), *_backups(view, last)]
+        else:  # finishing the run is the way out of what it has left behind
+            change = change_on(executor, view)
+            live = change is not None and change.live
+            todo = change.command if change is not None and live else ways_on(last)
+            run = Check("RUN", REFUSED, f"{describe(last)}: it is {'under way' if live else 'not done'}", todo=todo)
+            checks = [run, *overview(view, files, change).findings]
     write(checklist(checks, form, completed, details=details), path, folds=form != "json")
     if any(check.verdict == REFUSED for check in checks):
         context.exit(ExitCode.FAILED)
-
-
-def _judge(executor: KubernetesExecutor, view: ClusterView, last: RunRecord | None) -> list[Check]:
-    files = cluster.files(executor, view)
-    if last is not None and last.state != DONE:  # the end of the run is the way out of what it has left behind
-        change = change_on(executor, view)
-        live = change is not None and change.live
-        todo = change.command if change is not None and live else ways_on(last)
-        run = Check("RUN", REFUSED, f"{describe(last)}: it is {'under way' if live else 'not done'}", todo=todo)
-        return [run, *overview(view, files, change).findings]
-    found = diagnose(view, files)
-    if last is None:
-        return [Check("RUN", OK, "this cluster remembers no run"), *found]
-    return [*(_members(view, last) if last.verb in CHANGES else ()), *found, *_backups(view, last)]
 
 
 def _members(view: ClusterView, last: RunRecord) -> list[Check]:

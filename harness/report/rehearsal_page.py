@@ -28,6 +28,15 @@ def rehearsal_page(found: Rehearsal, recordings: Sequence[Recording]) -> Page:
     facts += [(f"longest {LONGEST[name]}", f"{worst.seconds:.0f} s") for name, worst in tally.worst.items()]
     rest = tuple((one.verdict.value, str(one.count), clean(one.words)) for one in tally.failing[len(recordings) :])
     ways = Table("More ways to fail", ("end", "runs", "what"), rest, frozenset(range(len(rest))))
+    ends = [verdict for verdict in Verdict if tally.verdicts[verdict]]
+    rows, bad = list[tuple[str, ...]](), set[int]()
+    for name, counts in sorted(tally.by_trouble.items()):
+        nb, sb = tally.stalls[name]
+        if counts[Verdict.UNSAFE] or counts[Verdict.STUCK]:
+            bad.add(len(rows))
+        rows.append((name, *(str(counts[verdict] or "-") for verdict in ends), f"{nb:.0f} s", f"{sb:.0f} s"))
+    heads = ("fault", *(SPOKEN[end] for end in ends), "longest stall of nb", "of sb")
+    faults = Table("How the runs with each fault ended", heads, tuple(rows), frozenset(bad))
     runs = []
     for failing, recording in zip(tally.failing, recordings, strict=False):
         by = ", ".join(f"{name} {count}" for name, count in failing.troubles.most_common())
@@ -40,21 +49,7 @@ def rehearsal_page(found: Rehearsal, recordings: Sequence[Recording]) -> Page:
         summary=verdict_line(found).removeprefix("verdict: "),
         facts=tuple(facts),
         replay=(found.options.typed or replay(found.case, found.options),),
-        tables=tuple(table for table in (ways, _faults(found)) if table.rows),
+        tables=tuple(table for table in (ways, faults) if table.rows),
         runs=tuple(runs),
         notes=(f"Not everything was tried: {found.stopped}",) if found.stopped else (),
     )
-
-
-def _faults(found: Rehearsal) -> Table:
-    tally = found.tally
-    ends = [verdict for verdict in Verdict if tally.verdicts[verdict]]
-    rows: list[tuple[str, ...]] = []
-    bad: list[int] = []
-    for name, counts in sorted(tally.by_trouble.items()):
-        nb, sb = tally.stalls[name]
-        if counts[Verdict.UNSAFE] or counts[Verdict.STUCK]:
-            bad.append(len(rows))
-        rows.append((name, *(str(counts[verdict] or "-") for verdict in ends), f"{nb:.0f} s", f"{sb:.0f} s"))
-    heads = ("fault", *(SPOKEN[end] for end in ends), "longest stall of nb", "of sb")
-    return Table("How the runs with each fault ended", heads, tuple(rows), frozenset(bad))

@@ -51,8 +51,16 @@ def script(
     if plan.refusals:
         refused = [f"echo {shlex.quote(clean(f'refused: {check.id}: {check.seen}'))} >&2" for check in plan.refusals]
         return "\n".join([*head, *refused, "exit 3"]) + "\n"
+    # What the function note says of the run, and the steps at which the cluster must not be left.
+    safe = safe_points(list(plan.steps))
+    unsafe = [at for at in range(1, len(safe) + 1) if not all(safe[max(0, at - 2) : at])]
+    about = RunRecord("", **Wanted.like(plan).recorded(), command="sh plan.sh", digest=plan.digest, state="").as_dict()
+    told = json.dumps(about, separators=(",", ":"))[1:-1].replace("'", "\\u0027")
+    record = [f"record{'=$record' if at else '='}'{told[at : at + 60]}'" for at in range(0, len(told), 60)]
+    record += ['record="$record,\\"began\\":\\"$(date -u +%Y-%m-%dT%H:%M:%SZ)\\""']
+    record += [f"steps={len(safe)} unsafe=' {' '.join(map(str, unsafe))} ' run=$(date +%Y%m%d-%H%M%S)-$$"]
     typed = calls(plan.steps, view)
-    body = [functions(typed, apart=bool(out_of_reach(plan.steps))), *settings(plan.steps, view), *_record(plan)]
+    body = [functions(typed, apart=bool(out_of_reach(plan.steps))), *settings(plan.steps, view), *record]
     body += ["next=${1:-1}", "case $- in *i*) ;; *) trap 'stopped; exit 130' HUP INT TERM ;; esac", ""]
     typed = tuple(f"{word(clean(row.step.title))} {call}" for row, call in zip(rows, typed, strict=True))
     body += _steps(rows, typed, undone(plan.steps, view), times)
@@ -62,17 +70,6 @@ def script(
     text = "\n".join(body)
     how = [f"# {line}".rstrip() for line in ("", *_HOW, "")]
     return "\n".join([*head, *how, "", text, "", *script_data(plan, typed, text)]) + "\n"
-
-
-def _record(plan: Plan) -> Iterator[str]:
-    """What ``note`` says of the run, and the steps at which it must not be left."""
-    safe = safe_points(list(plan.steps))
-    unsafe = [at for at in range(1, len(safe) + 1) if not all(safe[max(0, at - 2) : at])]
-    about = RunRecord("", **Wanted.like(plan).recorded(), command="sh plan.sh", digest=plan.digest, state="").as_dict()
-    text = json.dumps(about, separators=(",", ":"))[1:-1].replace("'", "\\u0027")
-    yield from (f"record{'=$record' if at else '='}'{text[at : at + 60]}'" for at in range(0, len(text), 60))
-    yield 'record="$record,\\"began\\":\\"$(date -u +%Y-%m-%dT%H:%M:%SZ)\\""'
-    yield f"steps={len(safe)} unsafe=' {' '.join(map(str, unsafe))} ' run=$(date +%Y%m%d-%H%M%S)-$$"
 
 
 def _steps(

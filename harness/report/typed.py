@@ -56,7 +56,11 @@ def typed_lines(steps: Iterable[Step], view: ClusterView) -> tuple[tuple[str, ..
     for step, now in zip(steps, foreseen(steps, view), strict=True):
         lines, knows_label = step.commands(now), now.knows(Fact.LABEL) and now.knows(Fact.LABELLED)
         if isinstance(step, Label | Unlabel) and not is_page and not knows_label:
-            lines = _relabelled(step, now)
+            # The nodes with the label are listed afterwards: a wrong one would get a member's pod, and a member without
+            # the label can't come back.
+            added = isinstance(step, Label)
+            names = [node.name for node in now.labelled() if node.name != step.node] + [step.node] * added
+            lines = (lines[0] if now.knows(Fact.LABEL) else _label(step.node, added), _having(now, names))
         elif not found and not is_page:  # the first step also asks for what the plan does not know
             pods = len([pod for pod in now.pods_of(CENTRAL) if pod.active and pod.node is not None])
             for database in () if now.knows(Fact.STORAGE) else DATABASES:
@@ -117,18 +121,6 @@ def _look_up(lines: Iterable[str], view: ClusterView) -> Iterator[str]:
             name = "-o 'jsonpath={.items[0].metadata.name}'"
             yield f"pod=$(kubectl get pod -n {word(view.namespace)} {chosen} {name})"
         yield _POD_ON.sub('"$pod"', line)
-
-
-def _relabelled(step: Label | Unlabel, view: ClusterView) -> tuple[str, ...]:
-    """Lines that set or remove the label that places ovn-central, then list the nodes that have it.
-
-    The label is looked up if the plan does not know it. The list matters: a wrong node with the label would get a
-    member's pod, and a member without it can't come back.
-    """
-    added = isinstance(step, Label)
-    names = [node.name for node in view.labelled() if node.name != step.node] + [step.node] * added
-    typed = step.commands(view)[0] if view.knows(Fact.LABEL) else _label(step.node, added)
-    return typed, _having(view, names)
 
 
 def _having(view: ClusterView, names: Sequence[str]) -> str:
