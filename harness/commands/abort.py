@@ -9,7 +9,8 @@ import click
 from harness.cluster import ClusterView
 from harness.commands import cluster, operate
 from harness.commands.help_text import SectionCommand
-from harness.commands.options import ClusterOptions, acceptance_options
+from harness.commands.option_values import ClusterOptions
+from harness.commands.options import acceptance_options
 from harness.commands.output import say
 from harness.commands.past_runs import describe, last_left, reverse, ways_on
 from harness.commands.resume import close, on_a_cluster

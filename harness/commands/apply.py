@@ -10,7 +10,8 @@ from harness.cluster import DATABASES
 from harness.commands import labs, operate, same_cluster, snapshot, twin
 from harness.commands.asked import FileGroup, add_saved, add_verbs, lab_for
 from harness.commands.control import RunControl
-from harness.commands.options import ClusterOptions, files_argument, run_options, together
+from harness.commands.option_values import ClusterOptions
+from harness.commands.options import files_argument, run_options, together
 from harness.commands.output import say
 from harness.commands.plan_anew import plan_anew
 from harness.commands.run_options import Run, control_options, traces_options

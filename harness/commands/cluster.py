@@ -11,7 +11,7 @@ from harness import executors
 from harness.cluster import CENTRAL, ClusterView, NodeFiles
 from harness.commands import same_cluster
 from harness.commands.interrupts import undisturbed
-from harness.commands.options import ClusterOptions
+from harness.commands.option_values import ClusterOptions
 from harness.executors import kube
 from harness.util.signals import held
 

@@ -19,7 +19,8 @@ from harness.collect import is_cluster_file
 from harness.commands import programs, twin
 from harness.commands.at_least import at_least_option, enough
 from harness.commands.lint import check_alone, read_file, say_left_out
-from harness.commands.options import ClusterOptions, details_option, from_option, output_options, shared_option
+from harness.commands.option_values import ClusterOptions
+from harness.commands.options import details_option, from_option, output_options, shared_option
 from harness.commands.output import check_writable, say, write
 from harness.commands.programs import Program
 from harness.commands.rehearse import seconds_of

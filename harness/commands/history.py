@@ -10,7 +10,8 @@ import click
 from harness.cluster.run_record import DONE
 from harness.commands import cluster
 from harness.commands.help_text import SectionCommand
-from harness.commands.options import ClusterOptions, cluster_options, output_options
+from harness.commands.option_values import ClusterOptions
+from harness.commands.options import cluster_options, output_options
 from harness.commands.output import check_writable, say, write
 from harness.commands.past_runs import last_record, read_events
 from harness.commands.run_options import state_directory

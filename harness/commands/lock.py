@@ -6,7 +6,8 @@ import click
 
 from harness.commands import cluster
 from harness.commands.help_text import SectionGroup
-from harness.commands.options import ClusterOptions, kubeconfig_options, namespace_option, together
+from harness.commands.option_values import ClusterOptions
+from harness.commands.options import kubeconfig_options, namespace_option, together
 from harness.commands.output import say, write
 
 

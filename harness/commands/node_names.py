@@ -9,6 +9,7 @@ from pathlib import Path
 import click
 from click.shell_completion import split_arg_string
 
+from harness.commands.option_values import ClusterOptions
 from harness.errors import OvnswapError
 
 USUAL_FILE = "cluster.txt"
@@ -29,7 +30,6 @@ def _nodes(context: click.Context) -> dict[str, bool]:
     """Whether each node is a member, by its name. Nothing if the cluster can't be read: a shell has no place for an
     error. A real cluster is asked only if it is named twice, as for any command, and none of its pods is entered."""
     from harness.cluster import CENTRAL
-    from harness.commands.options import ClusterOptions
     from harness.commands.textfiles import TextFiles
     from harness.evidence import Text, read_cluster
 

@@ -17,7 +17,7 @@ from harness.cluster.run_record import DONE, STOPPED, RunRecord
 from harness.commands import cluster
 from harness.commands.control import RunControl, gently
 from harness.commands.dry_run import try_out
-from harness.commands.options import ClusterOptions
+from harness.commands.option_values import ClusterOptions
 from harness.commands.output import say, write
 from harness.commands.plan_anew import plan_anew, require_rehearsal
 from harness.commands.run_options import Run

@@ -2,11 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
-from dataclasses import dataclass, fields
+from collections.abc import Callable
 from functools import partial
 from pathlib import Path
-from typing import Any, Self
+from typing import Any
 
 import click
 from click.shell_completion import CompletionItem
@@ -19,41 +18,6 @@ from harness.commands.output import AS_YAML
 
 Decorator = Callable[[Any], Any]
 DEFAULTS = ClusterSpec()
-
-
-@dataclass(frozen=True, slots=True)
-class Options:
-    """A group of options. Its fields have the names of click's parameters."""
-
-    @classmethod
-    def of(cls, params: Mapping[str, Any]) -> Self:
-        """From what click has parsed. A field keeps its default if the command lacks that option."""
-        return cls(**{field.name: params[field.name] for field in fields(cls) if field.name in params})
-
-
-@dataclass(frozen=True, slots=True)
-class ClusterOptions(Options):
-    """The options that name a cluster: files, a lab, or a kubeconfig."""
-
-    backend: str | None = None
-    files: tuple[str, ...] = ()
-    froms: tuple[str, ...] = ()
-    pods: str | None = None
-    status_files: tuple[str, ...] = ()
-    nodes: str | None = None
-    node_ips: str | None = None
-    namespace: str | None = None
-    members: int = 3
-    spares: int = 1
-    seed: int | None = None
-    begin: tuple[str, ...] = ()
-    kubernetes: str | None = None
-    kube_ovn: str | None = None
-    ovs: str | None = None
-    time_scale: float = DEFAULTS.time_scale
-    kube_context: str | None = None
-    allow_cluster: str | None = None
-    kubeconfig: Path | None = None
 
 
 def together(*options: Decorator) -> Decorator:

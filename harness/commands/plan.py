@@ -71,18 +71,7 @@ def _plan(
     source = ClusterSource.of(context, pipes=True)
     source.check_node(asked.node if asked.verb != "restore" else "")
     found = look(source)
-    try:
-        made = plan_for(asked, found.view, (found.files or {}).get)
-    except BadInput as error:
-        if "there is no node" not in error.seen:
-            raise
-        if source.unnamed:
-            raise source.no_cluster(f"no cluster is named, and in the example {error.seen}") from None
-        if found.files is not None or source.options.nodes:
-            raise
-        listing = "kubectl get node -o wide --show-labels >FILE"
-        hint = f"{error.todo}; a node without an ovn-central pod is known by --nodes FILE: {listing}"
-        raise BadInput(error.seen, why=error.why, todo=hint) from None
+    made = _make(asked, found, source)
     if not source.lab_words:
         uid = (source.is_cluster and source.options.allow_cluster) or ""  # connecting has compared it
         made = replace_fields(made, bound=Binding.of(found.view, uid))
@@ -115,6 +104,21 @@ def _plan(
             say(f"refused: {check.id}: {check.seen} ({check.why}) -> {check.brief}")
     if made.refusals:
         context.exit(ExitCode.REFUSED)
+
+
+def _make(wanted: Wanted, found: ClusterSnapshot, source: ClusterSource) -> Plan:
+    try:
+        return plan_for(wanted, found.view, (found.files or {}).get)
+    except BadInput as error:
+        if "there is no node" not in error.seen:
+            raise
+        if source.unnamed:
+            raise source.no_cluster(f"no cluster is named, and in the example {error.seen}") from None
+        if found.files is not None or source.options.nodes:
+            raise
+        listing = "kubectl get node -o wide --show-labels >FILE"
+        hint = f"{error.todo}; a node without an ovn-central pod is known by --nodes FILE: {listing}"
+        raise BadInput(error.seen, why=error.why, todo=hint) from None
 
 
 def _written(made: Plan, found: ClusterSnapshot, form: str, source: ClusterSource) -> str:

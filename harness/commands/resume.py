@@ -10,7 +10,8 @@ import click
 from harness.cluster.run_record import DONE, RunRecord, utc_now
 from harness.commands import operate
 from harness.commands.help_text import SectionCommand
-from harness.commands.options import ClusterOptions, acceptance_options, cluster_options, together
+from harness.commands.option_values import ClusterOptions
+from harness.commands.options import acceptance_options, cluster_options, together
 from harness.commands.output import say
 from harness.commands.past_runs import describe, last_left, record_in
 from harness.commands.run_options import Run, control_options, traces_options

@@ -35,10 +35,8 @@ def run(lab: Target, plan: Plan, journal: FileJournal, reporter: Reporter, pace:
 
     After a refused plan nothing is judged, and a real cluster only when the plan is done.
     """
-    began, started = utc_now(), lab.executor.now()
-    recorder = Recorder(journal.note)
-    has_client = Capability.CLIENT in lab.executor.capabilities
-    client = lab.executor.client() if has_client and not plan.refusals else None
+    began, started, recorder = utc_now(), lab.executor.now(), Recorder(journal.note)
+    client = lab.executor.client() if Capability.CLIENT in lab.executor.capabilities and not plan.refusals else None
 
     def look(margins: Mapping[str, int]) -> None:
         reporter.margins(margins)
@@ -48,7 +46,6 @@ def run(lab: Target, plan: Plan, journal: FileJournal, reporter: Reporter, pace:
             control.waits(client)
 
     session = JudgedSession(lab.executor, look, plan, recorder)
-
     evidence = Evidence(lab.executor, journal.note)
 
     def watch(progress: Progress) -> None:

@@ -7,15 +7,12 @@ import re
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 import click
 
 from harness.cluster.preflight import Check
+from harness.commands.option_values import ClusterOptions
 from harness.util.shell import word
-
-if TYPE_CHECKING:
-    from harness.commands.options import ClusterOptions
 
 _KEY = "harness.same_cluster"
 """In the ``meta`` of click's context: the :class:`Cluster` of this command."""

@@ -17,7 +17,7 @@ from harness import executors
 from harness.cluster import Versions
 from harness.cluster.spec import EXAMPLE_VERSIONS, ClusterSpec
 from harness.commands import cluster, same_cluster, standard_input
-from harness.commands.options import ClusterOptions
+from harness.commands.option_values import ClusterOptions
 from harness.commands.textfiles import name_of
 from harness.errors import BadInput
 

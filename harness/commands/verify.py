@@ -11,7 +11,8 @@ from harness.cluster.preflight import OK, REFUSED, WARN, Check
 from harness.cluster.run_record import DONE, RunRecord
 from harness.commands import cluster
 from harness.commands.help_text import SectionCommand
-from harness.commands.options import ClusterOptions, cluster_options, details_option, output_options
+from harness.commands.option_values import ClusterOptions
+from harness.commands.options import cluster_options, details_option, output_options
 from harness.commands.output import check_writable, write
 from harness.commands.past_runs import change_on, describe, ways_on
 from harness.commands.same_cluster import completed

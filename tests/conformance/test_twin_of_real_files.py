@@ -11,7 +11,7 @@ import pytest
 from harness.cluster import DATABASES, Database, health
 from harness.cluster.spec import ClusterSpec
 from harness.commands import twin
-from harness.commands.options import ClusterOptions
+from harness.commands.option_values import ClusterOptions
 from harness.executors.ovsdb.executor import OvsdbExecutor
 from harness.executors.sim import database_files
 from harness.executors.sim.executor import SimulatedExecutor

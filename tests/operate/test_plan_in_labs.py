@@ -13,7 +13,7 @@ import pytest
 from harness import executors
 from harness.cluster.spec import ClusterSpec
 from harness.commands import twin
-from harness.commands.options import ClusterOptions
+from harness.commands.option_values import ClusterOptions
 from harness.evidence import Text, read_cluster
 from harness.executor import LabExecutor
 from harness.procedures.binding import Binding

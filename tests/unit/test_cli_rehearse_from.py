@@ -19,7 +19,7 @@ from harness.cluster import DATABASES, Database, health
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.spec import EXAMPLE_VERSIONS, ClusterSpec
 from harness.commands import twin
-from harness.commands.options import ClusterOptions
+from harness.commands.option_values import ClusterOptions
 from harness.commands.runbooks import Book, bound
 from harness.errors import BadInput, ExitCode
 from harness.executors.sim import database_files

@@ -11,7 +11,7 @@ import pytest
 from support_cli import PAGE, ovnswap
 
 from harness.commands import same_cluster
-from harness.commands.options import ClusterOptions
+from harness.commands.option_values import ClusterOptions
 from harness.commands.same_cluster import Cluster, completed
 
 LOST = PAGE.parent / "clusters" / "majority-lost.txt"
