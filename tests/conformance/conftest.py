@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import shutil
-import sys
 import tempfile
 from collections.abc import Iterator
 from pathlib import Path
@@ -11,8 +10,6 @@ from pathlib import Path
 import pytest
 from installed_roots import HOST, SUITES, Installation, need
 from raft_worlds import RealWorld
-
-sys.path.insert(0, str(Path(__file__).parents[1] / "unit"))  # for support_views
 
 
 @pytest.fixture(params=(HOST, *SUITES))

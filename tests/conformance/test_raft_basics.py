@@ -1,12 +1,11 @@
 """The same operations on real ovsdb-servers and on fake_raft end in the same answers, texts, orders and configurations.
 
-Each scenario writes down what can be compared, the real world first. Case names are those of the catalogue.
+Each scenario writes down what can be compared, the real world first. Kicks and joins are cases of the catalogue.
 Where chance decides between endings, the real one must be among those of the fake.
 """
 
 from __future__ import annotations
 
-import re
 from collections.abc import Callable
 
 import pytest
@@ -59,21 +58,6 @@ def gone(world: World, number: int) -> bool:
     return world.until(lambda: world.status(number) is None, PATIENCE)
 
 
-def anonymous(world: World, answer: tuple[int, str]) -> tuple[int, str]:
-    """Without the cluster's random id."""
-    return answer[0], re.sub(r"cluster [0-9a-f]{4}", "cluster CID", answer[1])
-
-
-def refusal(text: str) -> str:
-    """What a server says of a file that it does not open: no prefixes, no record numbers."""
-    text = text.replace("\n", " ")
-    for known in (r"indicates server has left the cluster.*?new server\)", "server does not belong to cluster"):
-        found = re.search(known, text)
-        if found:
-            return found.group(0)
-    return text
-
-
 def forming(world: World) -> Notes:
     """Three servers: order, logs, terms, and what each one says of the others."""
     form(world, 3)
@@ -88,148 +72,6 @@ def forming(world: World) -> Notes:
             sorted((c.nickname, c.outgoing, c.connected) for c in s.connections),
         )
     notes["indexes"] = [(e.next_index, e.match_index) for e in leader.servers]
-    return notes
-
-
-def k1(world: World) -> Notes:
-    """Kick a follower through the leader and through a follower; its file is refused; a wiped one joins."""
-    form(world, 3)
-    notes: Notes = {"kick": world.ask(1, "cluster/kick", world.sid(3))}
-    notes["gone"] = gone(world, 3)
-    notes["then"] = [world.ask(3, "cluster/kick", world.sid(1)), world.ask(3, "cluster/leave")]
-    notes["unknown"] = world.ask(3, "cluster/status")
-    notes["again"] = world.ask(1, "cluster/kick", world.sid(3))
-    notes["left"] = [sorted(entries(world, n)) for n in (1, 2)]
-    world.kill(3)
-    notes["restart"] = refusal(world.start(3))
-    world.join(3, 1, 2)
-    notes["back"] = world.until(lambda: member(world, 3) and len(status(world, 1).servers) == 3, PATIENCE)
-    world.until(lambda: member(world, 2), PATIENCE)
-    notes["by follower"] = world.ask(2, "cluster/kick", world.address(3))
-    notes["gone again"] = gone(world, 3)
-    notes["term"] = status(world, 1).term
-    return notes
-
-
-def k2(world: World) -> Notes:
-    """Of two servers the follower kicks the leader: no transfer, one timeout, then alone."""
-    form(world, 2)
-    notes: Notes = {"kick": world.ask(2, "cluster/kick", world.sid(1))}
-    notes["gone"] = gone(world, 1)
-    notes["not yet"] = status(world, 2).role
-    notes["leads"] = world.until(lambda: status(world, 2).is_leader, PATIENCE)
-    s = status(world, 2)
-    notes["end"] = (s.term, s.election_reason, entries(world, 2), s.log_end)
-    return notes
-
-
-def k3(world: World) -> Notes:
-    """A dead server is kicked and returns as a zombie, until it leaves."""
-    form(world, 3)
-    world.write(1, "x", 5)
-    world.until(lambda: world.rows(3) == ["x"], PATIENCE)
-    world.kill(3)
-    notes: Notes = {"kick": world.ask(1, "cluster/kick", world.sid(3)[:8])}
-    world.until(lambda: not status(world, 1).uncommitted and len(status(world, 2).servers) == 2, PATIENCE)
-    world.start(3)
-    notes["zombie"] = world.until(lambda: status(world, 3).status.startswith("disconnected"), PATIENCE)
-    notes["its view"] = (status(world, 3).role, sorted(entries(world, 3)))
-    world.run(4)
-    notes["term grew by"] = min(status(world, 3).term - status(world, 1).term, 2)
-    notes["kick"] = world.ask(3, "cluster/kick", world.sid(1))
-    notes["stale rows"] = world.rows(3)
-    notes["healthy"] = (status(world, 1).role, status(world, 1).term, status(world, 2).leader == world.sid(1)[:4])
-    notes["leave"] = world.ask(3, "cluster/leave")
-    notes["gone"] = gone(world, 3)
-    return notes
-
-
-def k4(world: World) -> Notes:
-    """With one of three dead the other follower is kicked: everything stops."""
-    form(world, 3)
-    world.kill(3)
-    notes: Notes = {"kick": world.ask(1, "cluster/kick", world.sid(2))}
-    s = status(world, 1)
-    notes["stalled"] = (s.removing, s.uncommitted, sorted(entries(world, 1)), s.role)
-    notes["again"] = world.ask(1, "cluster/kick", world.sid(2))
-    notes["queue"] = anonymous(world, world.ask(1, "cluster/kick", world.sid(3)))
-    notes["its phase"] = sorted((e.sid4, e.phase or "") for e in status(world, 1).servers)
-    notes["once more"] = anonymous(world, world.ask(1, "cluster/kick", world.sid(3)))
-    notes["out"] = world.until(lambda: all(status(world, n).status.startswith("disc") for n in (1, 2)), PATIENCE)
-    notes["phase stays"] = sorted((e.sid4, e.phase or "") for e in status(world, 1).servers)
-    notes["kick"] = world.ask(1, "cluster/kick", world.sid(3))
-    return notes
-
-
-def k5(world: World) -> Notes:
-    """The only server leaves, by any name."""
-    form(world, 1)
-    notes: Notes = {"kick": world.ask(1, "cluster/kick", "zzzz")}
-    world.run(0.2)
-    s = status(world, 1)
-    notes["leaving"] = (s.status, s.role, s.leader, s.term)
-    notes["twice"] = world.ask(1, "cluster/leave")
-    notes["write"] = world.write(1, "x", 4)
-    notes["read"] = world.rows(1)
-    world.kill(1)
-    world.start(1)
-    notes["restarted"] = world.until(lambda: status(world, 1).is_leader, PATIENCE)
-    notes["led between"] = status(world, 1).term > 2
-    return notes
-
-
-def k6(world: World) -> Notes:
-    """The dead one of two is kicked at once."""
-    form(world, 2)
-    world.kill(2)
-    notes: Notes = {"kick": world.ask(1, "cluster/kick", world.sid(2))}
-    notes["done"] = world.until(lambda: len(status(world, 1).servers) == 1 and not status(world, 1).uncommitted, 5)
-    world.run(2.5)
-    s = status(world, 1)
-    notes["end"] = (s.role, s.term, s.status, s.log_end)
-    return notes
-
-
-def k6_late(world: World) -> Notes:
-    """The dead one of two is kicked when its leader has given up; what else is impossible then."""
-    form(world, 2)
-    world.kill(2)
-    notes: Notes = {"out": world.until(lambda: status(world, 1).status.startswith("disconnected"), PATIENCE)}
-    notes["kick"] = world.ask(1, "cluster/kick", world.sid(2))
-    notes["timer"] = world.ask(1, "cluster/change-election-timer", "1500")
-    world.join(3, 1)
-    notes["knows"] = world.until(lambda: len(status(world, 3).remotes) == 2, PATIENCE)
-    s = status(world, 3)
-    notes["joiner"] = (s.status, sorted(s.remotes), s.term, s.log_end, s.leader, s.vote)
-    notes["joiner asked"] = [world.ask(3, "cluster/leave"), world.ask(3, "cluster/kick", world.sid(1))]
-    notes["rows"] = world.rows(3)
-    return notes
-
-
-def k8(world: World) -> Notes:
-    """One of three is dead and a follower leaves: told that it left, and quorum is gone."""
-    form(world, 3)
-    world.kill(3)
-    notes: Notes = {"leave": world.ask(2, "cluster/leave")}
-    notes["then"] = status(world, 2).status
-    notes["gone"] = world.until(lambda: world.status(2) is None, 5)
-    s = status(world, 1)
-    notes["uncommitted"] = (s.uncommitted, len(s.servers), s.removing)
-    notes["out"] = world.until(lambda: status(world, 1).status.startswith("disconnected"), PATIENCE)
-    return notes
-
-
-def j5(world: World) -> Notes:
-    """A new server at the address of one that is still configured."""
-    form(world, 3)
-    world.kill(3)
-    world.join(3, 1, 2)
-    notes: Notes = {"joined": world.until(lambda: member(world, 3) and len(status(world, 1).servers) == 4, PATIENCE)}
-    notes["order"] = sorted(entries(world, 1))
-    notes["by address"] = world.ask(1, "cluster/kick", world.address(3))
-    notes["old"] = world.ask(1, "cluster/kick", world.sid(3, 0))
-    notes["healed"] = world.until(lambda: all(len(status(world, n).servers) == 3 for n in (1, 2, 3)), PATIENCE)
-    notes["end"] = sorted(entries(world, 2))
     return notes
 
 
@@ -273,7 +115,7 @@ def administration(world: World) -> Notes:
     return notes
 
 
-SCENARIOS = (forming, k1, k2, k3, k4, k5, k6, k6_late, k8, j5, leaving, administration)
+SCENARIOS = (forming, leaving, administration)
 
 
 @pytest.mark.parametrize("scenario", SCENARIOS, ids=lambda scenario: scenario.__name__)

@@ -2,18 +2,14 @@
 
 from __future__ import annotations
 
-import sys
 from pathlib import Path
 
-for folder in (".", "unit", "collect"):
-    sys.path.append(str(Path(__file__).parents[1] / folder))
+import pytest
+from support_api_server import api_server
+from support_cluster import Operators
 
-import pytest  # noqa: E402
-from support_api_server import api_server  # noqa: E402
-from support_cluster import Operators  # noqa: E402
-
-from harness import executors  # noqa: E402
-from harness.cluster.spec import ClusterSpec  # noqa: E402
+from harness import executors
+from harness.cluster.spec import ClusterSpec
 
 
 @pytest.fixture

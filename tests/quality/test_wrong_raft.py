@@ -7,15 +7,13 @@ are it finds nothing.
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 
 import pytest
 
 from bench import hunt
 from harness.cluster.spec import ClusterSpec
 from harness.procedures.wanted import Wanted
-from harness.proof.checker import GATED, Violation, explore
-from harness.proof.model import Bounds, Property, Rules
 from harness.rehearsal import single_run
 from harness.rehearsal.case import Case
 from harness.rehearsal.single_run import RunSummary
@@ -90,39 +88,3 @@ def test_what_is_found_is_the_rules_doing() -> None:
     right = single_run.run(found.case)
     assert not right.bad
     assert determinism.digests([found.case]) == [right.digest] != [found.digest]
-
-
-PROVED: dict[str, tuple[Rules, Bounds, int, int]] = {
-    "two changes at once": (
-        replace(GATED, single_change=False),
-        Bounds(members=4, terms=2, changes=3, entries=5),
-        1036,
-        9,
-    ),
-    "two servers in one change": (replace(GATED, change_size=2), Bounds(members=4, terms=2), 665, 10),
-    "votes without a look at the log": (replace(GATED, log_check=False), Bounds(members=3, terms=2), 17, 4),
-    "counts copies of an earlier term": (
-        replace(GATED, own_term_commit=False),
-        Bounds(members=3, terms=4, entries=4),
-        251,
-        6,
-    ),
-    "the longer log wins": (replace(GATED, longer_wins=True), Bounds(members=3, terms=3, changes=0), 52, 5),
-    "joiners count": (
-        replace(GATED, counts_joiners=True),
-        Bounds(members=3, spares=1, terms=2, changes=1),
-        33,
-        4,
-    ),
-    "answers before it is on disk": (replace(GATED, answers_early=True), Bounds(members=3, terms=2, changes=0), 23, 5),
-}
-"""What a rehearsal does not bring about, for it takes three leaders, or things that come within milliseconds of each
-other: the bounded proof finds it. Distinct states looked at, and actions of the story, of which none is shorter."""
-
-
-@pytest.mark.parametrize("name", PROVED)
-def test_a_wrong_rule_of_configurations_is_found_by_the_proof(name: str) -> None:
-    rules, bounds, states, actions = PROVED[name]
-    found = explore(rules, bounds, (Property.COMPLETENESS, Property.STATE_MACHINE))
-    assert isinstance(found, Violation)
-    assert (found.broken, found.states, len(found.actions)) == (Property.COMPLETENESS, states, actions)

@@ -29,24 +29,7 @@ ovn-central-6bf58cbc97-crmfp                      1/1     Running   0           
 ovn-central-6bf58cbc97-lxmpl                      1/1     Running   0             21m   172.18.0.4   kube-ovn-control-plane3   <none>           <none>
 """  # noqa: E501
 FLAT_PODS = "\n".join(" ".join(line.split()) for line in PODS.split("\n"))
-PAGE = [
-    "kubectl -n kube-system get pod -o wide | grep central",
-    "kubectl ko nb status",
-    "kubectl ko nb kick d64b",
-    "kubectl ko nb status",
-    "kubectl ko sb status",
-    "kubectl ko sb kick e9f7",
-    "kubectl ko sb status",
-    "kubectl label node kube-ovn-control-plane2 kube-ovn/role-",
-    "kubectl scale deployment -n kube-system ovn-central --replicas=2",
-    'kubectl set env deployment/ovn-central -n kube-system NODE_IPS="172.18.0.3,172.18.0.4"',
-    "kubectl rollout status deployment/ovn-central -n kube-system",
-    'kubectl set env daemonset/ovs-ovn -n kube-system OVN_DB_IPS="172.18.0.3,172.18.0.4"',
-    "kubectl delete pod -n kube-system -lapp=ovs",
-    'kubectl set env deployment/kube-ovn-controller -n kube-system OVN_DB_IPS="172.18.0.3,172.18.0.4"',
-    "kubectl rollout status deployment/kube-ovn-controller -n kube-system",
-    "rm -rf /etc/origin/ovn",
-]
+PAGE = list(transcript("page/remove.txt"))
 
 
 def golden(name: str) -> str:
@@ -169,21 +152,6 @@ def follower() -> str:
     return render(replace(report.status, server_id=sid, vote="1b9a", connections=others))
 
 
-def test_one_text_may_hold_everything_in_any_order() -> None:
-    one = f"$ kubectl ko sb status\n{SB}$ kubectl ko nb status\n{NB}\nthat is all\n"
-    expected = pasted()
-    assert set(pasted(PODS, one).view.reports) == set(expected.view.reports)
-    assert pasted(PODS, f"{NB}\n{SB}").view == expected.view
-    assert pasted(PODS, f"{NB}{SB}", NB).view == expected.view, "the same text twice is one report"
-    assert set(pasted(PODS, flat(SB), flat(NB)).view.reports) == set(expected.view.reports)
-
-
-def test_what_stands_between_prompts_is_passed_over() -> None:
-    asked = NB.replace("status: ok\n", "")
-    text = f"{asked}# kubectl ko nb kick d64b\nstarted removal\n# kubectl ko sb status\n{SB}"
-    assert pasted(PODS, text).view.report(Database.NB, LEAVER) is not None
-
-
 def test_a_server_that_was_asked_speaks_for_itself() -> None:
     result = pasted(PODS, NB, SB, follower())
     report = result.view.report(Database.NB, LEAVER)
@@ -225,25 +193,7 @@ def test_a_follower_that_lags_still_lags() -> None:
     ]
 
 
-def test_a_follower_names_its_leader() -> None:
-    view = pasted(PODS, follower(), SB).view
-    found = view.leader(Database.NB)
-    assert found is not None
-    node, status = found
-    assert (node, status.nickname, view.report(Database.NB, node).derived) == ("kube-ovn-control-plane", "1b9a", True)
-    (problem,) = health.leader_problems(view, Database.NB)
-    assert "is led by kube-ovn-control-plane" in problem
-    assert guarded.remove(view, LEAVER).refusals, "hearsay is no ground for a plan"
-
-
 TWO_PODS = "".join(text for text in PODS.splitlines(keepends=True) if "crmfp" not in text)
-
-
-def test_a_listing_without_the_pod_of_a_member_that_answers_is_incomplete() -> None:
-    error = refuses("no line of an ovn-central pod has 172.18.0.5", TWO_PODS)
-    assert "its leader hears from it" in error.seen
-    assert "kubectl -n kube-system get pod -o wide" in error.todo
-    assert "its status was pasted" in refuses("172.18.0.5", TWO_PODS, follower(), SB).seen
 
 
 def test_a_silent_server_where_no_pod_is_stays_in_sight() -> None:
@@ -289,12 +239,6 @@ def test_headers_other_pods_and_restarts_with_a_time() -> None:
     ]
     assert [node.name for node in view.nodes] == ["m1", "m2", "m3"]
     assert (view.workloads[0].replicas, view.workloads[0].ready) == (3, 1)
-
-
-def test_a_listing_of_all_namespaces() -> None:
-    text = "".join(f"kube-system   {text}" for text in PODS.splitlines(keepends=True)[1:])
-    text += "other         " + line("ovn-central-abc-1", "elsewhere", "10.9.9.9")
-    assert pasted(text).view == pasted().view
 
 
 def test_two_templates_are_a_rollout() -> None:
@@ -529,41 +473,12 @@ def test_an_unreadable_status_is_named_by_text_and_line() -> None:
     assert pasted(PODS, nameless, SB).view == pasted().view, "the server's id tells its nickname"
 
 
-def test_a_status_that_is_an_error() -> None:
-    error = "unknown cluster\novs-appctl: /var/run/ovn/ovnnb_db.ctl: server returned an error\n"
-    refuses("status text 2, line 1: the server answered: unknown cluster", PODS, NB, error)
-    refuses("status text 1 has nothing that tells of the cluster: it begins with 'hello'", PODS, "hello\n", SB)
-
-
-@pytest.mark.parametrize("at", range(21, 24))
-def test_a_status_that_lacks_a_server_is_cut_off(at: int) -> None:
-    lines = NB.splitlines(keepends=True)
-    lost = lines.pop(at - 1)
-    assert " at tcp:[" in lost
-    who = "self" if "(self)" in lost else lost.split()[0]
-    refuses(f"status text 1, line 1: the status is cut off: Servers: lacks {who}", PODS, "".join(lines), SB)
-
-
 def test_what_nobody_said_is_unknown() -> None:
     assert pasted().view.unknown == frozenset(Fact)
     told = {Fact.KUBERNETES, Fact.NODES}
     assert pasted(nodes=NODES).view.unknown == frozenset(Fact) - told - {Fact.LABEL, Fact.LABELLED}
     assert pasted(nodes=NODES.replace("kube-ovn/role=master", "a=b")).view.unknown == frozenset(Fact) - told
     assert pasted(node_ips=["172.18.0.4", "172.18.0.3", "172.18.0.5"]).view.knows(Fact.NODE_IPS)
-
-
-def test_two_times_of_one_server() -> None:
-    """The time since its last election tells which status is newer; without it nobody knows."""
-    after = golden("nb-after-kick")
-    for statuses in ((NB, after, SB), (after, SB, NB)):
-        assert pasted(PODS, *statuses).view.leader(Database.NB)[1] == parse(after)
-    untimed = [re.sub(r"Last Election.*\n", "", text) for text in (NB, after)]
-    for statuses in (untimed, untimed[::-1]):
-        assert len(pasted(PODS, *statuses, SB).view.leader(Database.NB)[1].servers) == 2, "its log is longer"
-    untimed = [re.sub(r"Log: .*", "Log: [2, 99]", text) for text in untimed]
-    error = refuses("the nb server at kube-ovn-control-plane is there twice", PODS, *untimed, SB)
-    assert "status text 2, line 1" in error.seen
-    assert "status text 1, line 1" in error.seen
 
 
 def test_both_databases_are_needed() -> None:

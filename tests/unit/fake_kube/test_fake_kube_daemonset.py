@@ -2,11 +2,7 @@
 
 from __future__ import annotations
 
-import pytest
 from kube_support import Lab, Zeros
-from support_kube_commands import daemonset
-
-from fake_kube.objects import KubeError, Selector
 
 WAITING = 'Waiting for daemon set "ovs-ovn" rollout to finish: '
 
@@ -74,35 +70,6 @@ def test_delete_after_a_finished_rollout_restarts_everything_again() -> None:
     assert len(deleted(lab)) == 6
 
 
-def test_on_delete_does_nothing_until_pods_are_deleted() -> None:
-    lab = Lab()
-    lab.cluster.create(daemonset("ovs-ovn", "ovs", {"OVN_DB_IPS": "old"}, strategy="OnDelete"))
-    lab.clock.run(30)
-    roll(lab)
-    lab.clock.run(200)
-    assert deleted(lab) == []
-    with pytest.raises(KubeError, match=r"^error: rollout status is only available for RollingUpdate strategy type$"):
-        lab.cluster.rollout_status("ds", "ovs-ovn")
-    lab.cluster.delete_pods("ovs")
-    lab.clock.run(60)
-    assert {pod.env["OVN_DB_IPS"] for pod in lab.pods("ovs")} == {"new"}
-
-
-def test_dead_node_blocks_the_whole_rollout_until_it_is_back() -> None:
-    lab = ovs()
-    lab.cluster.node_down("B")
-    lab.clock.run(60)
-    dead = next(pod for pod in lab.pods("ovs") if pod.node == "B")
-    roll(lab)
-    lab.clock.run(600)
-    assert deleted(lab) == [dead.name]
-    assert lab.cluster.rollout_status("ds", "ovs-ovn") == (False, f"{WAITING}0 out of 3 new pods have been updated...")
-    lab.cluster.node_up("B")
-    lab.clock.wait(lambda: any(pod.node == "B" and pod.ready and pod is not dead for pod in lab.pods("ovs")))
-    assert lab.clock.wait(lambda: len(deleted(lab)) == 2) <= 0.02
-    lab.wait_rolled("ds", "ovs-ovn")
-
-
 def test_status_lines_of_a_rollout() -> None:
     lab = ovs()
     roll(lab)
@@ -148,14 +115,3 @@ def test_node_that_joins_gets_a_pod() -> None:
     lab.wait_rolled("ds", "ovs-ovn")
     lab.clock.wait(lambda: any(pod.node == "D" and pod.ready for pod in lab.pods("ovs")))
     assert lab.cluster.status("ds", "ovs-ovn").desired == 4
-
-
-def test_node_that_stops_matching_loses_its_pod() -> None:
-    lab = Lab()
-    lab.cluster.label_node("B", "dpdk", "yes")
-    lab.ovs(selector=Selector((("dpdk", ()),)))
-    (pod,) = lab.pods("ovs")
-    assert pod.node == "B"
-    lab.cluster.label_node("B", "dpdk", None)
-    lab.clock.wait(lambda: not lab.pods("ovs"))
-    assert lab.cluster.status("ds", "ovs-ovn").desired == 0

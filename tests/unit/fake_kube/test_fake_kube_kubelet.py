@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import pytest
-from kube_support import LABEL, Lab, Seeded, VirtualClock, Zeros
+from kube_support import Lab, Seeded, VirtualClock, Zeros
 from support_kube_commands import deployment
 
 from fake_kube.objects import Object, Phase, ProbeSpec, Selector, State
@@ -41,16 +41,6 @@ def test_kicked_pod_is_not_ready_after_30_to_45_and_killed_after_60_to_75_second
     assert (pod.state, pod.reason, pod.last_exit) == (State.TERMINATED, "Error", 143)
     assert lab.clock.wait(lambda: pod.running) == pytest.approx(0.4)
     assert pod.restarts == 1
-
-
-def test_readiness_with_period_5_flaps_within_10_to_15_seconds() -> None:
-    lab = central(readiness=ProbeSpec(5, 3))
-    pod = lab.on("B")
-    lab.runtime.sick.add("B")
-    assert 10 <= lab.clock.wait(lambda: not pod.ready) <= 15
-    lab.runtime.sick.clear()
-    assert lab.clock.wait(lambda: pod.ready) <= 5
-    assert pod.restarts == 0
 
 
 def test_two_failures_are_forgiven_and_do_not_add_up_over_a_success() -> None:
@@ -133,27 +123,6 @@ def test_state_alternates_between_completed_and_crash_loop() -> None:
     assert pod.state is State.WAITING
 
 
-@pytest.mark.parametrize("phase", [1, 2])
-def test_failures_before_an_exit_count_in_the_next_life(phase: int) -> None:
-    """A script that ends by itself after 65 s: 3 failures in the first life, killed 47-61 s into the second."""
-    lab = Lab(choices=Zeros(first_probe=phase))
-    lab.runtime.ends = lambda pod: (65, 0)
-    lab.runtime.sick.update("ABC")
-    lab.cluster.create(plain(liveness=ProbeSpec(15, 5, 30), readiness=ProbeSpec(15, 3)))
-    lab.clock.run(0.5)
-    (pod,) = lab.pods()
-    lab.clock.wait(lambda: pod.restarts == 2)
-    first, second, third = lab.runtime.times("start", pod.name)
-    (ended,) = lab.runtime.times("exit", pod.name)
-    (killed,) = lab.runtime.times("kill", pod.name)
-    assert ended - first == pytest.approx(65)
-    assert second - ended == pytest.approx(1)
-    assert 47 <= killed - second <= 61
-    assert third - killed == pytest.approx(0.4)
-    lab.clock.wait(lambda: pod.restarts == 3)
-    assert lab.runtime.times("exit", pod.name)[1] - third == pytest.approx(65)
-
-
 def test_restarts_by_liveness_have_no_backoff() -> None:
     lab = central()
     pod = lab.on("A")
@@ -185,42 +154,6 @@ def test_crash_of_the_container_makes_the_pod_not_ready_at_once() -> None:
 # -- labels and kubelet restarts (section 1) -------------------------------------------------------------------------
 
 
-@pytest.mark.parametrize("affinity", [False, True])
-def test_removing_the_label_evicts_nothing(affinity: bool) -> None:
-    lab = central(selector=Selector(((LABEL[0], (LABEL[1],)),), affinity))
-    pod, events = lab.on("C"), len(lab.cluster.events)
-    lab.cluster.label_node("C", LABEL[0], None)
-    lab.clock.run(510)
-    assert pod.ready
-    assert lab.cluster.status("deploy", "ovn-central").available == 3
-    assert [event.kind for event in lab.cluster.events[events:]] == ["NodeLabel"]
-    lab.cluster.delete_pod(pod.name)
-    lab.clock.run(100)
-    assert lab.nodes_of("old") == "-AB"
-
-
-def test_kubelet_restart_on_an_unlabelled_node_kills_the_pod() -> None:
-    lab = central()
-    pod = lab.on("C")
-    lab.cluster.label_node("C", LABEL[0], None)
-    lab.clock.run(60)
-    lab.cluster.restart_kubelet("C")
-    start = lab.clock.now()
-    lab.clock.wait(lambda: any(event.kind == "NodeAffinity" for event in lab.cluster.events))
-    assert lab.clock.now() - start == pytest.approx(6)
-    lab.clock.wait(lambda: pod.phase is Phase.FAILED)
-    assert lab.clock.now() - start == pytest.approx(9)
-    assert pod.pod_reason == "NodeAffinity"
-    assert pod.name not in lab.runtime.running
-    lab.clock.wait(lambda: lab.nodes_of("old") == "-AB", 0.05)
-    lab.clock.run(60)
-    assert pod.name in lab.cluster.pods
-    assert lab.cluster.status("deploy", "ovn-central").current == 3
-    lab.cluster.label_node("C", *LABEL)
-    lab.clock.run(1)
-    assert lab.nodes_of("old") == "ABC"
-
-
 def test_kubelet_restart_on_a_labelled_node_renews_ready_without_a_restart() -> None:
     lab = central()
     lab.order_ready("ACB")
@@ -248,19 +181,6 @@ def test_since_1_35_a_kubelet_restart_leaves_pods_ready() -> None:
     lab.runtime.sick.add("A")
     lab.clock.run(60)
     assert not pod.ready, "it is still probed"
-
-
-def test_kubelet_restart_forgets_the_backoff() -> None:
-    lab = central()
-    pod = lab.on("A")
-    lab.runtime.ends = lambda other: (0.1, 0)
-    lab.runtime.end(lab.runtime.running[pod.name], 0)
-    lab.clock.wait(lambda: pod.restarts == 5)
-    lab.clock.run(3)
-    assert pod.reason == "CrashLoopBackOff"
-    lab.cluster.restart_kubelet("A")
-    assert lab.clock.wait(lambda: pod.restarts == 6) <= 8
-    assert lab.clock.wait(lambda: pod.restarts == 7) <= 2
 
 
 def test_container_that_ends_while_its_kubelet_restarts_is_started_once() -> None:

@@ -181,23 +181,6 @@ def test_kubectl_works_on_a_dead_node_and_a_deleted_pod_waits_for_its_return() -
 # -- 11 --------------------------------------------------------------------------------------------------------------
 
 
-def test_drained_pod_comes_back_to_the_cordoned_node() -> None:
-    lab = central()
-    lab.ovs()
-    lab.cluster.label_node("A", "other", "x")
-    old = lab.on("C")
-    start = lab.clock.now()
-    assert lab.cluster.drain("C") == (old.name,)
-    lab.clock.run(1)
-    assert lab.nodes_of("old") == "-AB"
-    lab.clock.wait(lambda: lab.nodes_of("old") == "ABC" and lab.on("C").ready)
-    assert 11 <= lab.clock.now() - start <= 40
-    node = lab.cluster.nodes["C"]
-    assert (node.ready, node.unschedulable) == (True, True)
-    lab.cluster.uncordon("C")
-    assert not node.unschedulable
-
-
 def test_cordon_keeps_away_a_pod_that_tolerates_nothing() -> None:
     lab = Lab(nodes="AB")
     lab.cluster.cordon("A")

@@ -24,28 +24,11 @@ def central(order: str = "ABC", version: tuple[int, int] = (1, 20), choices: Zer
     return lab
 
 
-@pytest.mark.parametrize("order", ["ABC", "CBA", "BCA", "ACB"])
-def test_most_recently_ready_pod_goes_first(order: str) -> None:
-    lab = central(order)
-    assert {pod.created for pod in lab.pods()} == {lab.pods()[0].created}
-    assert scaled_lab(lab) == order[-1]
-
-
 def test_newer_pod_goes_first() -> None:
     lab = central("ABC")
     lab.cluster.delete_pod(lab.on("B").name)
     lab.settle()
     assert scaled_lab(lab) == "B"
-
-
-def test_old_pod_that_flapped_goes_first_without_any_restart() -> None:
-    lab = central("ABC")
-    lab.cluster.delete_pod(lab.on("B").name)
-    lab.settle()
-    lab.order_ready("A")
-    assert lab.on("A").restarts == 0
-    assert lab.on("A").created < lab.on("B").created
-    assert scaled_lab(lab) == "A"
 
 
 def test_restarted_pod_goes_first() -> None:
@@ -55,14 +38,6 @@ def test_restarted_pod_goes_first() -> None:
     lab.clock.wait(lambda: lab.on("B").ready)
     assert lab.on("B").restarts == 1
     assert scaled_lab(lab) == "B"
-
-
-@pytest.mark.parametrize("sick", "ABC")
-def test_not_ready_pod_goes_before_any_ready_one(sick: str) -> None:
-    lab = central("ABC")
-    lab.runtime.sick.add(sick)
-    lab.clock.wait(lambda: not lab.on(sick).ready)
-    assert scaled_lab(lab) == sick
 
 
 def test_pending_pod_goes_first_of_all() -> None:

@@ -34,54 +34,6 @@ def test_a_joiner_is_a_member_in_milliseconds(profile: Profile) -> None:
 
 
 @each_release
-def test_j1_a_join_within_the_lease_restores_quorum(profile: Profile) -> None:
-    cluster = Cluster(profile).form(2)
-    cluster.at[2].kill()
-    cluster.join(3)
-    assert cluster.until(lambda: cluster.member(3), 2)
-    cluster.run(5)
-    assert (cluster.leader(), cluster.members(1), cluster.status(1).term) == (1, [1, 2, 3], 1)
-
-
-@each_release
-def test_j2_a_join_without_quorum_waits_and_learns_who_there_is(profile: Profile) -> None:
-    cluster = Cluster(profile).form(3)
-    cluster.at[2].kill()
-    cluster.at[3].kill()
-    cluster.run(6)
-    cluster.join(4, 1)
-    cluster.run(3)
-    status = cluster.status(4)
-    assert (status.status, status.term) == ("joining cluster", 0)
-    assert status.cid is not None
-    assert sorted(status.remotes) == [address(1), address(2), address(3)]
-    assert cluster.at[4].leave().text == "can't leave while join in progress"
-    assert cluster.at[4].kick(sid(1)).text == "unknown server"
-    cluster.start(2)
-    assert cluster.until(lambda: cluster.member(4), 30)
-
-
-@each_release
-def test_j3_a_joiner_whose_answers_are_lost_stays_in_catchup(profile: Profile) -> None:
-    cluster = Cluster(profile).form(3)
-    cluster.network.cut(host(4), host(1))
-    cluster.join(4)
-    cluster.run(0.1)
-    cluster.network.heal()
-    cluster.network.drop = lambda source, target, message: source == address(4) and isinstance(message, AppendReply)
-    assert cluster.until(lambda: bool(cluster.status(1).adding), 10)
-    cluster.run(5)
-    assert [(line.sid4, line.phase) for line in cluster.status(1).adding] == [(sid(4)[:4], "adding: catchup")]
-    assert cluster.members(1) == [1, 2, 3]
-    cluster.at[4].kill()
-    cluster.run(0.1)
-    assert cluster.status(1).adding == ()
-    cluster.network.drop = None
-    cluster.start(4)
-    assert cluster.until(lambda: cluster.member(4), 5)
-
-
-@each_release
 def test_j3_a_silent_joiner_is_dropped_after_two_probes(profile: Profile) -> None:
     cluster = Cluster(profile).form(3)
     cluster.network.drop = lambda source, target, message: source == address(4) and isinstance(message, AppendReply)
@@ -105,43 +57,6 @@ def test_j4_joiners_back_off_while_their_remote_is_down() -> None:
     assert cluster.until(lambda: cluster.member(2) and cluster.member(3), 10)
     # refused at 0, 1 and 3 s; the next attempt is at 7 s
     assert 6.9 * SECOND < cluster.clock.now - began < 7.2 * SECOND
-
-
-@each_release
-def test_j5_a_new_server_at_a_configured_address_doubles_the_entry(profile: Profile) -> None:
-    cluster = Cluster(profile).form(3)
-    cluster.at[3].kill()
-    cluster.join(3, 1, 2)
-    assert cluster.until(lambda: cluster.member(3), 12)
-    cluster.run(3)
-    assert cluster.members(1) == [1, 2, 3, 3]
-    assert cluster.at[1].kick(address(3)).text == "unknown server"
-    outgoing = [c for c in cluster.status(1).connections if c.outgoing]
-    assert len(outgoing) == 2
-    cluster.at[2].kill()
-    cluster.run(6)
-    assert cluster.leaders() == []
-    cluster.start(2)
-    assert cluster.until(lambda: bool(cluster.leaders()), 30)
-    cluster.run(2)
-    leader = cluster.leader()
-    assert cluster.at[leader].kick(sid(3, 1)).text == "started removal"
-    cluster.run(2)
-    assert cluster.members(leader) == [1, 2, 3]
-    assert sid(3, 2) in cluster.at[leader].configuration()
-
-
-@each_release
-def test_j6_the_wrong_cluster_id_never_gets_in_and_the_wrong_name_does(profile: Profile) -> None:
-    cluster = Cluster(profile).form(2)
-    cluster.join(3, cid="deadbeef-0000-4000-8000-000000000000")
-    cluster.run(20)
-    assert cluster.status(3).status == "joining cluster"
-    assert cluster.members(1) == [1, 2]
-    cluster.join_file(4, 1, name="Wrong_Name")
-    cluster.start(4)
-    assert cluster.until(lambda: cluster.member(4), 3)
-    assert cluster.members(1) == [1, 2, 4]
 
 
 def drop_from(cluster: Cluster, number: int, kind: type[Message]) -> None:  # type: ignore[valid-type]

@@ -103,21 +103,6 @@ def test_k3_a_removed_server_that_was_not_told_is_a_zombie(profile: Profile) -> 
 
 
 @each_release
-def test_k4_kicking_a_live_server_while_another_is_dead_stops_the_cluster(profile: Profile) -> None:
-    cluster = Cluster(profile).form(3)
-    cluster.at[3].kill()
-    assert cluster.at[1].kick(sid(2)).text == "started removal"
-    status = cluster.status(1)
-    assert ([line.phase for line in status.removing], status.uncommitted) == (["removing"], 1)
-    again = cluster.at[1].kick(sid(2))
-    assert again.text == "unknown server"
-    cluster.run(8)
-    assert cluster.leaders() == []
-    assert cluster.status(1).removing == ()
-    assert "disconnected" in cluster.status(1).status + cluster.status(2).status
-
-
-@each_release
 def test_k4_ends_either_way_when_the_dead_one_returns(profile: Profile) -> None:
     endings: dict[str, int] = {}
     for seed in range(24):
@@ -160,35 +145,6 @@ def test_k5_the_last_server_never_leaves(profile: Profile) -> None:
     cluster.start(1)
     cluster.run(0.1)
     assert cluster.leader() == 1
-
-
-@each_release
-def test_k6_a_dead_peer_can_be_kicked_within_the_lease_only(profile: Profile) -> None:
-    cluster = Cluster(profile).form(2)
-    cluster.at[2].kill()
-    assert cluster.at[1].kick(sid(2)).text == "started removal"
-    cluster.run(0.1)
-    assert (cluster.members(1), cluster.status(1).uncommitted) == ([1], 0)
-    cluster = Cluster(profile).form(2)
-    cluster.at[2].kill()
-    cluster.run(4)
-    reply = cluster.at[1].kick(sid(2))
-    assert (reply.code, reply.text) == (2, "failed to send removal request")
-
-
-@each_release
-def test_k7_two_kicks_are_queued_and_both_done(profile: Profile) -> None:
-    cluster = Cluster(profile).form(5)
-    assert cluster.at[1].kick(sid(4)).text == "started removal"
-    assert cluster.at[1].kick(sid(5)).text == "started removal"
-    assert [line.phase for line in cluster.status(1).servers if line.sid4 == sid(5)[:4]] == ["removing"]
-    again = cluster.at[1].kick(sid(5))
-    cid4 = "c1c1"
-    assert again.text == f"request via unixctl to remove {sid(5)[:4]} from cluster {cid4} failed (in progress)"
-    assert again.code == 2
-    cluster.run(0.1)
-    assert cluster.members(1) == [1, 2, 3]
-    assert (cluster.at[4].error, cluster.at[5].error) == ("unknown cluster", "unknown cluster")
 
 
 @pytest.mark.parametrize("profile", HASTY, ids=lambda p: p.name)

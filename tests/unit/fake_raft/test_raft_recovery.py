@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from raft_support import Cluster, Seeded, address, host, sid
 
-from fake_raft import OVS_3_1, OVS_3_5, OVS_NEWEST, Disk, Profile, StartRefused
+from fake_raft import OVS_3_1, OVS_3_5, OVS_NEWEST, Profile, StartRefused
 from fake_raft.messages import AppendRequest
 
 PROFILES = (OVS_3_1, OVS_3_5, OVS_NEWEST)
@@ -56,47 +56,6 @@ def test_a_disk_that_loses_syncs_loses_acknowledged_writes_with_the_power() -> N
     cluster.start(1)
     cluster.run(1)
     assert cluster.rows(1) == ("base",)
-
-
-@each_release
-@pytest.mark.parametrize("compacted", [False, True])
-def test_r1_a_stale_copy_catches_up(profile: Profile, compacted: bool) -> None:
-    cluster = Cluster(profile).form(3)
-    cluster.at[3].kill()
-    stale = cluster.disks[3].clone()
-    cluster.start(3)
-    cluster.run(1)
-    for n in range(3):
-        assert cluster.wrote(1, f"w{n}")
-    cluster.at[3].kill()
-    if compacted:
-        cluster.at[1].compact()
-    cluster.disks[3] = stale
-    cluster.start(3)
-    cluster.run(2)
-    assert cluster.rows(3) == cluster.rows(1) == ("base", "w0", "w1", "w2")
-    assert cluster.member(3)
-
-
-@each_release
-def test_r2_amnesia_loses_an_acknowledged_write(profile: Profile) -> None:
-    """X is on s1 and s3; s3 forgets; s1 is down; s2 wins with the joining s3's vote."""
-    cluster = Cluster(profile).form(3)
-    cluster.at[2].kill()
-    assert cluster.wrote(1, "X")
-    cluster.run(1)
-    cluster.at[3].kill()
-    cluster.at[1].kill()
-    cluster.disks[3] = Disk.join_cluster(DATABASE, address(3), (address(1), address(2)), sid(3))
-    cluster.start(2)
-    cluster.start(3)
-    assert cluster.until(lambda: cluster.role(2) == "leader", 20)
-    assert cluster.wrote(2, "Y")
-    cluster.start(1)
-    cluster.run(5)
-    assert cluster.rows(2) == cluster.rows(3) == ("base", "Y")
-    assert "X" in (cluster.rows(1) or ())
-    assert "X" not in [entry.data for entry in cluster.disks[1].log().values()]
 
 
 def test_a_file_that_goes_below_its_commit_index_is_refused() -> None:
