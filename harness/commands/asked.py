@@ -12,9 +12,9 @@ import click
 from harness.cluster.backup_content import read_backup
 from harness.cluster.spec import ClusterSpec
 from harness.commands.node_names import members, others
+from harness.commands.option_values import Options
 from harness.commands.options import (
     Decorator,
-    Options,
     file_names,
     procedure_options,
     recovery_options,

@@ -20,8 +20,8 @@ from harness.commands.at_least import at_least_option, enough
 from harness.commands.help_text import RARELY
 from harness.commands.interrupts import BEGAN
 from harness.commands.labs import lab_like
+from harness.commands.option_values import Options
 from harness.commands.options import (
-    Options,
     details_option,
     files_argument,
     output_options,
