@@ -31,7 +31,7 @@ class VerbGroup(SectionGroup):
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
         subjects = [at for at, word in enumerate(args) if word in self._verbs or self.recognise(word)]
         if args[:1] == ["-f"] and subjects == [1] and args[1] not in self._verbs:  # as with kubectl apply -f
-            raise BadInput("-f names a file to write", todo=f"{ctx.command_path} {shlex.join(args[1:])}")
+            raise BadInput("-f names a file to write", todo=f"ovnswap {self.name} {shlex.join(args[1:])}")
         if args and args[0] not in self.commands:
             is_option = args[0].startswith("-")
             verbs = [at for at, arg in enumerate(args) if arg in self._verbs and args[max(0, at - 1)] != VALUE_OF]

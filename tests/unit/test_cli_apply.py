@@ -8,6 +8,7 @@ import signal
 import time
 from collections.abc import Callable
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 from support_cli import LEAVER, SIM, TEXT, complaint, ovnswap, process
@@ -57,7 +58,7 @@ def test_a_page_that_can_not_be_written_is_refused_before_anything_is_done(tmp_p
 
 
 def test_a_full_disk_is_noticed_before_anything_is_done(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(output, "_is_full", lambda _: True)
+    monkeypatch.setattr(output.os, "statvfs", lambda _: SimpleNamespace(f_blocks=9, f_bavail=0, f_bfree=0))
     result = ovnswap("apply", "remove", LEAVER, *SIM, "-f", str(tmp_path / "run.txt"))
     assert result.exit_code == ExitCode.USAGE
     assert complaint(result).endswith("run.txt: the disk is full -> name another file")
