@@ -10,8 +10,7 @@
 #   down    remove all that `up` made: cluster, images, directory
 #   config  print the configuration that kind gets
 # LAB_NAME, LAB_MEMBERS, LAB_SPARES, LAB_RELEASE (whose rules the start script follows), LAB_PLACEMENT, LAB_NODE_IMAGE,
-# LAB_CONTROL_PLANES (default: 3, which keep etcd's majority when one node is lost; 1 is lighter, and the default with LAB_KINDLAB
-# and LAB_IPV6),
+# LAB_CONTROL_PLANES (default: 3, which keep etcd's majority when one node is lost; 1 is lighter, and the default with LAB_IPV6),
 # LAB_DIR (kubeconfig, kubectl), LAB_INSTALL (lab or kube-ovn), LAB_SSL (1: raft, clients and northd speak TLS), LAB_IPV6 (1: nodes
 # have IPv6 addresses alone) and LAB_NAMESPACE (default: kube-system) may be set. "lab" is our own image and start script around
 # Debian's OVN, without a data plane; "kube-ovn" is the chart of the real thing, which needs helm, Docker's registry and the
@@ -19,8 +18,8 @@
 # LAB_SCRIPTS is a directory with a start-db.sh, and other scripts, that are used in place of the lab's own: dist/images of a
 # clone of Kube-OVN, at the release that LAB_RELEASE names. LAB_BASE names the image that they want: with ovn-ctl, GNU coreutils,
 # grep and sed, OVN_DBDIR=/etc/ovn, and /usr/share/openvswitch/local-config.ovsschema, which OVS has in its sources (ovsdb/).
-# LAB_KINDLAB is a directory with scripts that make kind's images where no registry can be reached (default:
-# ../shared/kindlab, if it is there); without it upstream's images are pulled.
+# LAB_KUBERNETES is the release whose images ci/kind/packages.sh makes from packages, such as 1.20 (default: that of the cluster
+# that is there; else 1.34 for a root with micromamba). If it is empty, kind's own images are pulled.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 PATH=$PATH:/usr/sbin:/sbin
@@ -29,10 +28,11 @@ NAME=${LAB_NAME:-ovnswap-lab} MEMBERS=${LAB_MEMBERS:-3} SPARES=${LAB_SPARES:-1}
 PLACEMENT=${LAB_PLACEMENT:-} TLS=${LAB_SSL:-} IPV6=${LAB_IPV6:-} NAMESPACE=${LAB_NAMESPACE:-kube-system}
 SCRIPTS=${LAB_SCRIPTS:-}
 DIR=$(realpath -m "${LAB_DIR:-.make/lab/$NAME}")
-KINDLAB=${LAB_KINDLAB-../shared/kindlab}
-[ -x "$KINDLAB/up.sh" ] || KINDLAB=''
+[ $EUID = 0 ] && command -v micromamba >/dev/null && KUBERNETES=1.34 || KUBERNETES=''
+KUBERNETES=${LAB_KUBERNETES-$(cat "$DIR/kubernetes" 2>/dev/null || echo $KUBERNETES)}
+NODE_IMAGE=${LAB_NODE_IMAGE:-${KUBERNETES:+kind.local/node:$KUBERNETES}} # empty: the one that kind has built in
 # kind 0.27 writes "bind :::6443;" for the load balancer of IPv6 control planes, which haproxy 3.0 does not read.
-[ -n "$IPV6" ] && [ -n "$KINDLAB" ] && CONTROL_PLANES=1 || CONTROL_PLANES=3
+[ -n "$IPV6" ] && [ -n "$KUBERNETES" ] && CONTROL_PLANES=1 || CONTROL_PLANES=3
 CONTROL_PLANES=${LAB_CONTROL_PLANES:-$CONTROL_PLANES}
 INSTALL=${LAB_INSTALL:-lab}
 [ "$INSTALL" = kube-ovn ] && RELEASE=v1.16.2 || RELEASE=v1.13.15 # the chart wants Kubernetes 1.29 or later
@@ -55,11 +55,11 @@ cluster_exists() { kind get clusters 2>/dev/null | grep -x "$NAME" >/dev/null; }
 config() {
   local i networking=()
   [ "$INSTALL" = lab ] || networking+=('podSubnet: 10.16.0.0/16' 'serviceSubnet: 10.96.0.0/12')
-  [ "$INSTALL" = lab ] && [ -z "$KINDLAB" ] || networking+=('disableDefaultCNI: true')
+  [ "$INSTALL" = lab ] && [ -z "$KUBERNETES" ] || networking+=('disableDefaultCNI: true')
   [ -z "$IPV6" ] || networking+=('ipFamily: ipv6' 'apiServerAddress: 127.0.0.1')
   printf 'kind: Cluster\napiVersion: kind.x-k8s.io/v1alpha4\n'
   [ ${#networking[@]} = 0 ] || (IFS=, && echo "networking: {${networking[*]}}")
-  if [ -n "$KINDLAB" ]; then # everything from one node image; pods get their network from a file
+  if [ -n "$KUBERNETES" ]; then # everything from one node image; pods get their network from a file
     cat <<EOF
 kubeadmConfigPatches:
 - |
@@ -87,38 +87,25 @@ docker_is_up() { command -v docker >/dev/null && timeout 30 docker info >/dev/nu
 has_image() { docker image inspect "$1" >/dev/null 2>&1; }
 
 see_to_docker() {
-  local there=1
-  docker_is_up || there=0
-  if [ -n "$KINDLAB" ] && { [ $there = 0 ] || ! has_image kind.local/ovn:25.03 || ! node_image >/dev/null; }; then
+  echo "$KUBERNETES" >"$DIR/kubernetes"
+  if [ -n "$KUBERNETES" ] && ! ready; then
     say "making kind's images (several minutes the first time)"
-    [ $there = 1 ] || touch "$DIR/started-docker"
-    quiet "$KINDLAB/up.sh"
+    docker_is_up || touch "$DIR/started-docker"
+    quiet ci/kind/packages.sh images "$KUBERNETES"
   fi
   docker_is_up || die "Docker does not answer; start it, or install it (Debian: sudo apt-get install docker.io)"
   command -v kind >/dev/null || die "kind not found; see https://kind.sigs.k8s.io/docs/user/quick-start/#installation"
 }
 
-# Empty: the image that kind has built in.
-node_image() {
-  if [ -n "${LAB_NODE_IMAGE:-}" ] || [ -z "$KINDLAB" ]; then
-    echo "${LAB_NODE_IMAGE:-}"
-  else
-    docker images --format '{{.Repository}}:{{.Tag}}' kind.local/node | sed -n '1p' | grep .
-  fi
-}
-
 ready() {
   docker_is_up && command -v kind >/dev/null || return 1
-  if [ -n "$KINDLAB" ]; then
-    has_image kind.local/ovn:25.03 && node_image >/dev/null
-  else
-    docker images -q "${LAB_NODE_IMAGE:-kindest/node}" | grep . >/dev/null
-  fi
+  [ -z "$KUBERNETES" ] || has_image kind.local/ovn:trixie || return 1
+  docker images -q "${NODE_IMAGE:-kindest/node}" | grep . >/dev/null
 }
 
 build_image() {
-  local base=${LAB_BASE:-kind.local/ovn:25.03} context=$DIR/image
-  if [ -z "$KINDLAB" ] && [ -z "${LAB_BASE:-}" ]; then
+  local base=${LAB_BASE:-kind.local/ovn:trixie} context=$DIR/image
+  if [ -z "$KUBERNETES" ] && [ -z "${LAB_BASE:-}" ]; then
     base=ovnswap.local/ovn-base:trixie
     has_image $base || quiet docker build -t $base -f ci/kind/image/base.Dockerfile ci/kind/image
   fi
@@ -155,18 +142,16 @@ nodes() { # by name, kind's order: control-plane, control-plane2, ..., worker, w
 members() { nodes | sed -n "1,${MEMBERS}p"; }
 
 make_cluster() {
-  local image
   if cluster_exists; then
     mend_nodes
     [ -s "$CONFIG" ] || kind export kubeconfig --name "$NAME" --kubeconfig "$CONFIG" 2>>"$DIR/log"
   else
     say "making cluster $NAME"
     config >"$DIR/kind.yaml"
-    image=$(node_image)
-    create_cluster ${image:+--image "$image"}
+    create_cluster ${NODE_IMAGE:+--image "$NODE_IMAGE"}
   fi
   take_kubectl
-  [ -z "$KINDLAB" ] || quiet "$KINDLAB/cni.sh" "$NAME"
+  [ -z "$KUBERNETES" ] || quiet ci/kind/packages.sh network "$NAME"
   [ "$INSTALL" = kube-ovn ] || until_true 180 "all nodes to be Ready" all_nodes_ready # else the chart brings the network
 }
 
@@ -347,7 +332,7 @@ check_install() {
   [ "$INSTALL" = lab ] || [ -z "$IPV6" ] || die "LAB_IPV6 is for LAB_INSTALL=lab"
   [ "$INSTALL" = lab ] || [ "$NAMESPACE" = kube-system ] || die "LAB_NAMESPACE is for LAB_INSTALL=lab"
   [ "$INSTALL" = lab ] || [ "$INSTALL" = kube-ovn ] || die "LAB_INSTALL is lab or kube-ovn, not $INSTALL"
-  [ "$INSTALL" = lab ] || [ -z "$KINDLAB" ] || die "kube-ovn comes from a registry, which LAB_KINDLAB is for doing without: LAB_INSTALL=lab, or LAB_KINDLAB="
+  [ "$INSTALL" = lab ] || [ -z "$KUBERNETES" ] || die "kube-ovn comes from a registry, which LAB_KUBERNETES is for doing without: LAB_INSTALL=lab, or LAB_KUBERNETES="
   [ "$INSTALL" = lab ] || command -v helm >/dev/null || die "kube-ovn is installed by helm, which is not here: https://helm.sh/docs/intro/install/, or LAB_INSTALL=lab"
 }
 
@@ -391,7 +376,7 @@ prepare() {
   see_to_docker
   config >"$DIR/kind.yaml"
   ! cluster_exists || [ -s "$CONFIG" ] || kind export kubeconfig --name "$NAME" --kubeconfig "$CONFIG" 2>>"$DIR/log"
-  node_image
+  echo "$NODE_IMAGE"
 }
 
 reset() {
@@ -403,7 +388,6 @@ reset() {
 }
 
 down() {
-  local daemon
   if docker_is_up; then
     ! cluster_exists || kind delete cluster --name "$NAME" --kubeconfig "$CONFIG" 2>/dev/null
     if [ -z "$(kind get clusters 2>/dev/null)" ]; then # another lab has the same images
@@ -411,11 +395,8 @@ down() {
     fi
   fi
   # Also one that was started and never answered.
-  if [ -e "$DIR/started-docker" ] && [ -n "$KINDLAB" ] && [ -z "$(timeout 30 docker ps -q 2>/dev/null)" ]; then
-    daemon=$(pidof -s dockerd || true)
-    "$KINDLAB/down.sh" || say "Docker, started for this lab, does not end"
-    # Until it has ended its pid file is there, and the next `up` could not start another.
-    [ -z "$daemon" ] || timeout 60 tail --pid="$daemon" -f /dev/null || say "Docker takes long to end"
+  if [ -e "$DIR/started-docker" ] && [ -z "$(timeout 30 docker ps -q 2>/dev/null)" ]; then
+    ci/kind/packages.sh stop || say "Docker, started for this lab, does not end"
   fi
   rm -rf "$DIR"
 }

@@ -28,7 +28,7 @@ running=''
 not_here() { echo "SKIPPED: scenarios on kind: $1" && exit $NOT_HERE; }
 
 can_have_docker() {
-  timeout 30 docker info >/dev/null 2>&1 || { [ "$(id -u)" = 0 ] && [ -x "${LAB_KINDLAB-../shared/kindlab}/up.sh" ]; }
+  timeout 30 docker info >/dev/null 2>&1 || { [ "$(id -u)" = 0 ] && [ -n "${LAB_KUBERNETES-newest}" ] && command -v micromamba >/dev/null; }
 }
 
 # In the time that is left. In the background, in a process group of its own: a signal is answered at once, not when the

@@ -26,7 +26,7 @@ def lab(command: str, directory: Path, **variables: str) -> subprocess.Completed
     env = {
         "PATH": str(tools),
         "LAB_DIR": str(directory / "lab"),
-        "LAB_KINDLAB": "",
+        "LAB_KUBERNETES": "",
     }
     command_line = [str(tools / "bash"), str(LAB), *([command] if command else [])]
     return subprocess.run(
@@ -86,11 +86,7 @@ def test_what_is_missing_is_said_before_anything_is_made(
 
 
 def test_the_chart_needs_a_registry(tmp_path: Path) -> None:
-    scripts = tmp_path / "kindlab"
-    scripts.mkdir()
-    (scripts / "up.sh").write_text("exit 1\n", encoding="utf-8")
-    (scripts / "up.sh").chmod(0o755)
-    done = lab("up", tmp_path, LAB_INSTALL="kube-ovn", LAB_KINDLAB=str(scripts))
+    done = lab("up", tmp_path, LAB_INSTALL="kube-ovn", LAB_KUBERNETES="1.34")
     assert done.returncode == 1
     assert "kube-ovn comes from a registry" in done.stderr
 

@@ -38,7 +38,7 @@ class Checkout:
             "PATH": f"{self.at / 'bin'}:{os.environ['PATH']}",
             "KIND_BUDGET": str(budget),
             "TMPDIR": str(self.at),
-            "LAB_KINDLAB": "",
+            "LAB_KUBERNETES": "",
         }
         return subprocess.Popen(
             # A shell can't trap what it was started to ignore, as jobs in the background are.

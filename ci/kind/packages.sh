@@ -1,0 +1,155 @@
+#!/usr/bin/env bash
+# ci/kind/packages.sh images RELEASE|network CLUSTER|stop: what kind needs, made from packages, without an image registry.
+#   images   start Docker if it does not run, and make what is missing: kind, a node image with Kubernetes RELEASE (such as
+#            1.20), a load balancer, and the base of ovn-central's image. Needs root, apt-get and micromamba
+#   network  give the pods of CLUSTER their network; again after a node has restarted
+#   stop     end the Docker that `images` has started
+# Kubernetes is conda-forge's, as Debian has only its client; all else is Debian trixie's. There is no cluster DNS and no
+# storage provisioner. Mind that a kubelet sets kernel.panic, kernel.panic_on_oops and vm.overcommit_memory for the machine.
+set -euo pipefail
+PATH=$PATH:/usr/sbin:/sbin
+
+WORK=${LAB_CACHE:-/var/cache/ovnswap-kind}
+ROOT=$WORK/trixie
+PACKAGES=systemd-sysv,containerd,runc,containernetworking-plugins,iproute2,iptables,nftables,conntrack,ethtool,socat,kmod,procps
+PACKAGES+=,ca-certificates,busybox-static,catatonit,etcd-server,haproxy,ovn-central,openvswitch-common,kind
+CONTROL_PLANE=(kube-apiserver kube-controller-manager kube-scheduler kube-proxy)
+BALANCER=docker.io/kindest/haproxy:v20230606-42a2262b # the name that trixie's kind (0.27) asks for
+
+die() { echo "packages: $1" >&2 && exit 1; }
+has_image() { docker image inspect "$1" >/dev/null 2>&1; }
+put() { install -D -m "${2:-644}" /dev/stdin "$TOP/$1"; }
+
+import() { # import IMAGE INSTRUCTION...: of $TOP, which is empty afterwards
+  local instructions=("${@:2}")
+  tar -C "$TOP" -c . | docker import "${instructions[@]/#/--change=}" - "$1"
+  rm -rf "$TOP"
+}
+
+# Into $TOP: busybox, these files of the Debian root, and the libraries that they need.
+take() {
+  mkdir -p "$TOP"/{bin,tmp,run,etc,var,proc,sys,dev,usr/bin,usr/sbin}
+  ln -s bin "$TOP/sbin"
+  cp "$ROOT/usr/bin/busybox" "$TOP/bin/"
+  chroot "$TOP" /bin/busybox --install -s /bin
+  { printf '%s\n' "$@" && chroot "$ROOT" ldd "${@/#//}" 2>/dev/null | sed -nE 's,.*\s/([^ ]+) \(0x.*,\1,p' || true; } |
+    sort -u | (cd "$ROOT" && xargs cp --parents -L -t "$TOP/")
+}
+
+# kind's nodes are privileged, for which Docker asks runc for every capability. In virtual machines whose root lacks
+# CAP_SYS_RESOURCE (bit 24) that fails, so there runc is asked for all but this one.
+start_docker() {
+  local settings='{}'
+  if (((0x$(awk '/^CapBnd/ {print $2}' /proc/self/status) >> 24 & 1) == 0)); then
+    settings='{"default-runtime": "fewer", "runtimes": {"fewer": {"path": "'$WORK/runc'"}}}'
+    TOP=$WORK put runc 755 <<'END'
+#!/bin/sh
+for word; do
+  case $last in --bundle | -b) file=$word/config.json ;; --process | -p) file=$word ;; esac
+  last=$word
+done
+[ ! -f "$file" ] || sed -i 's/"CAP_SYS_RESOURCE",//g; s/,"CAP_SYS_RESOURCE"//g' "$file"
+exec runc "$@"
+END
+  fi
+  echo "$settings" >"$WORK/daemon.json"
+  setsid dockerd --config-file "$WORK/daemon.json" --pidfile "$WORK/dockerd.pid" >"$WORK/dockerd.log" 2>&1 </dev/null 8>&- 9>&- &
+  timeout 120 sh -c 'until docker info >/dev/null 2>&1; do sleep 0.5; done' || die "Docker does not start; see $WORK/dockerd.log"
+}
+
+# One image for all of the control plane, under each name that kubeadm asks for: its manifests name the command. etcd does
+# not wait for the disk and is slow to elect, or a busy machine would keep it electing.
+control_plane() { # control_plane PROGRAMS VERSION
+  local name names=(pause:1 etcd:3.5.16-0 "${CONTROL_PLANE[@]/%/:$2}")
+  # shellcheck disable=SC2046
+  take usr/bin/{catatonit,etcd,ip,kmod} usr/sbin/{conntrack,nft,xtables-nft-multi} etc/ssl/certs/ca-certificates.crt \
+    $(cd "$ROOT" && echo usr/lib/*/xtables/*.so)
+  for name in ip{,6}tables{,-save,-restore}; do ln -sf xtables-nft-multi "$TOP/usr/sbin/$name"; done
+  cp "${CONTROL_PLANE[@]/#/$1/}" "$TOP/usr/bin/"
+  import kind.local/pause:1 'ENTRYPOINT ["/usr/bin/catatonit","-P"]' \
+    'ENV ETCD_UNSAFE_NO_FSYNC=true ETCD_HEARTBEAT_INTERVAL=300 ETCD_ELECTION_TIMEOUT=3000'
+  for name in "${names[@]}"; do docker tag kind.local/pause:1 "kind.local/$name"; done
+  docker save -o "$SCRATCH/images.tar" "${names[@]/#/kind.local/}"
+  docker rmi "${names[@]/#/kind.local/}"
+}
+
+node() { # node RELEASE
+  local programs=$SCRATCH/kubernetes/bin version
+  MAMBA_ROOT_PREFIX=$SCRATCH/mamba micromamba create -yq -p "${programs%/bin}" --override-channels -c conda-forge kubernetes-{server,node,client}="$1"
+  version=$("$programs/kubeadm" version -o short)
+  control_plane "$programs" "$version"
+  cp -a "$ROOT" "$TOP"
+  (cd "$TOP" && rm -rf etc/systemd/system/*.wants usr/lib/systemd/system/multi-user.target.wants usr/share/{doc,man,locale} \
+    usr/bin/{etcd*,ovs*,ovn*,kind} usr/sbin/{haproxy,ovs*} usr/lib/python3*)
+  cp -r "$(dirname "$0")/node/." "$TOP/"
+  cp "$programs"/{kubeadm,kubelet,kubectl} "$TOP/usr/bin/"
+  mv "$SCRATCH/images.tar" "$TOP/kind/"
+  echo "$version" | put kind/version
+  mkdir -p "$TOP"/etc/{kubernetes/manifests,cni/net.d}
+  chroot "$TOP" systemctl enable containerd kind-images kubelet
+  chroot "$TOP" systemctl mask getty.target console-getty.service systemd-logind.service {apt-daily,apt-daily-upgrade,dpkg-db-backup,fstrim}.timer
+  import "kind.local/node:$1" 'ENV container=docker' 'ENTRYPOINT ["/usr/local/bin/entrypoint"]'
+}
+
+images() {
+  [[ $1 =~ ^1\.[0-9]+(\.[0-9]+)?$ ]] || die "$1 is no release of Kubernetes, as 1.34 is"
+  [ "$(id -u)" = 0 ] || die "making images from packages needs root; with LAB_KUBERNETES= kind's own are pulled"
+  command -v micromamba >/dev/null || die "micromamba not found; see https://mamba.readthedocs.io"
+  command -v mmdebstrap >/dev/null || { apt-get -q update && apt-get -q install -y --no-install-recommends mmdebstrap; }
+  mkdir -p "$WORK"
+  exec 9>"$WORK/lock" && flock 9
+  SCRATCH=$WORK/scratch TOP=$WORK/scratch/top
+  rm -rf "$SCRATCH" && mkdir "$SCRATCH"
+  trap 'rm -rf "$SCRATCH"' EXIT
+  if ! docker info >/dev/null 2>&1; then
+    command -v dockerd >/dev/null || apt-get -q install -y --no-install-recommends docker.io iptables
+    start_docker
+  fi
+  if [ ! -d "$ROOT" ]; then
+    # shellcheck disable=SC2016
+    mmdebstrap --variant=minbase --include=$PACKAGES trixie "$SCRATCH/root" \
+      "$(apt-get indextargets --format '$(REPO_URI)' 'Created-By: Packages' | sed -n '\,/debian/$,p' | sed -n 1p)"
+    mv "$SCRATCH/root" "$ROOT"
+  fi
+  command -v kind >/dev/null || install "$ROOT/usr/bin/kind" /usr/local/bin/
+  if ! has_image $BALANCER; then # kind writes the real configuration, whose maxconn needs more files than -n leaves it
+    take usr/sbin/haproxy
+    printf 'defaults\n timeout client 5s\nfrontend none\n bind :6443\n' | put usr/local/etc/haproxy/haproxy.cfg
+    import $BALANCER 'ENTRYPOINT ["/usr/sbin/haproxy","-W","-db","-n","4000","-f","/usr/local/etc/haproxy/haproxy.cfg"]'
+  fi
+  if ! has_image kind.local/ovn:trixie; then
+    take usr/sbin/ovsdb-server usr/bin/{ovsdb-tool,ovsdb-client,ovs-appctl,ovn-nbctl,ovn-sbctl,ovn-northd} bin/bash
+    (cd "$ROOT" && cp -r --parents usr/share/{ovn,openvswitch} "$TOP/")
+    import kind.local/ovn:trixie 'CMD ["/bin/sh"]'
+  fi
+  has_image "kind.local/node:$1" || node "$1"
+}
+
+# No daemon: each node gets a file for its range of addresses, and routes to the ranges of the others.
+network() {
+  local nodes name range address other
+  nodes=$(docker exec "$1-control-plane" kubectl --kubeconfig /etc/kubernetes/admin.conf get nodes -o \
+    'jsonpath={range .items[*]}{.metadata.name} {.spec.podCIDR} {.status.addresses[0].address}{"\n"}{end}')
+  while read -r name range address; do
+    docker exec -i "$name" cp /dev/stdin /etc/cni/net.d/10-pods.conflist <<END
+{"cniVersion": "0.4.0", "name": "pods", "plugins": [
+  {"type": "ptp", "ipam": {"type": "host-local", "ranges": [[{"subnet": "$range"}]], "routes": [{"dst": "0.0.0.0/0"}]}},
+  {"type": "portmap", "capabilities": {"portMappings": true}}]}
+END
+    while read -r other _; do
+      [ "$other" = "$name" ] || docker exec "$other" ip route replace "$range" via "$address" </dev/null
+    done <<<"$nodes"
+  done <<<"$nodes"
+}
+
+# Until it has ended its pid file is there, and no other could be started.
+stop() {
+  local daemon
+  daemon=$(cat "$WORK/dockerd.pid" 2>/dev/null) && [ "$(cat "/proc/$daemon/comm" 2>/dev/null)" = dockerd ] || return 0
+  kill "$daemon" && timeout 60 tail --pid="$daemon" -f /dev/null
+}
+
+case ${1:-}/$# in
+  images/2 | network/2 | stop/1) "$@" ;;
+  *) sed -n '2,/^set/{/^set/!s/^# \{0,1\}//p}' "$0" >&2 && exit 2 ;;
+esac
