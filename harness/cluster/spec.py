@@ -12,10 +12,11 @@ FIRST_ADDRESS_OCTET = 3
 
 
 EXAMPLE_VERSIONS = Versions(kubernetes=(1, 20), kube_ovn="v1.13.15", ovs="3.1")
-"""The last Kube-OVN without saved raft headers, on the Kubernetes that was measured, with Debian 12's OVS."""
+"""The last Kube-OVN without saved raft headers, on Kubernetes 1.20, with Debian 12's OVS. They never change, as plans,
+seeds and places of faults that name no releases mean them."""
 
 TODAY = Versions(kubernetes=(1, 36), kube_ovn="v1.16.2", ovs="3.5")
-"""What new installations have in December 2026, for somebody who practises: docs/facts.md names the sources."""
+"""What new installations have in December 2026 (docs/facts.md): ``lab``, ``gate`` and ``rehearse`` begin with them."""
 
 
 EXTRA_WORKLOADS = ("ovn-ic-controller", "ovs-ovn-dpdk")

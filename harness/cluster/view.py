@@ -363,6 +363,11 @@ class Versions:
     kube_ovn: str = ""
     ovs: str = ""
 
+    def options(self, *, ovs: bool = True) -> dict[str, str]:
+        """The options of a command that name them. ``ovs``: the simulator's too; real servers are what is installed."""
+        found = {"--kubernetes": ".".join(map(str, self.kubernetes)), "--kube-ovn": self.kube_ovn}
+        return found | ({"--ovs": self.ovs} if ovs else {})
+
 
 class Remark(NamedTuple):
     """A line of the texts that a cluster was read from, and that lowers what they are worth.

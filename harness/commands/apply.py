@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from contextlib import closing
+from dataclasses import replace
 
 import click
 
@@ -43,6 +44,8 @@ _options = together(files_argument, run_options, control_options, traces_options
 def _apply(context: click.Context, wanted: Wanted, plan: Plan | None = None, **_: object) -> None:
     how = Run.of(context)
     source = ClusterSource.of(context, changes=True)
+    if plan is not None and plan.lab is not None:
+        source = replace(source, releases=plan.lab)
     source.check_node(wanted.node if wanted.verb != "restore" else "")
     assert source.backend is not None, "Source.of saw to it"
     if source.is_cluster:

@@ -14,7 +14,7 @@ from typing import Any
 import click
 
 from harness import runbook
-from harness.cluster.spec import TODAY, ClusterSpec
+from harness.cluster.spec import ClusterSpec
 from harness.collect import is_cluster_file
 from harness.commands import programs, twin
 from harness.commands.at_least import at_least_option, enough
@@ -36,7 +36,7 @@ from harness.evidence.installation import LABEL
 from harness.gate import comparison as compare
 from harness.gate import corpus_stage
 from harness.gate import gate as judge
-from harness.gate.cluster_matrix import USUAL, combined
+from harness.gate.cluster_matrix import IN_USE, PROFILES, USUAL
 from harness.gate.gate import Settings
 from harness.gate.subject import VERBS, Subject, by_name, of_file, ours
 from harness.gate.verdict import FAILED, NOTHING, PASSED, GateResult
@@ -50,6 +50,7 @@ from harness.report.gate_mutants import mutants_data, mutants_lines
 from harness.report.gate_page import gate_page
 from harness.report.gate_text import gate_data, gate_lines, overall
 from harness.report.page import render
+from harness.runbook.plan_export import is_export
 from harness.util.signals import stopping
 
 BUDGET, FOR_MUTANTS = "60s", "90s"
@@ -67,7 +68,7 @@ CODES = {PASSED: ExitCode.OK, FAILED: ExitCode.FAILED, NOTHING: ExitCode.INCONCL
 )
 @click.option("--members", type=click.IntRange(1, 9), help="Only this size; otherwise 3 and 5 (add: 2 and 4 before).")
 @from_option
-@shared_option("--kubernetes", metavar="1.20", help="Only this release of Kubernetes; otherwise 1.20, 1.22 and 1.27.")
+@shared_option("--kubernetes", metavar="1.20", help="Only this release of Kubernetes; otherwise four, 1.36 first.")
 @shared_option(
     "--kube-ovn", metavar="v1.13.15", help="Only this release of Kube-OVN; otherwise one of each start script."
 )
@@ -147,6 +148,10 @@ def gate(context: click.Context, /, subjects: tuple[str, ...], base: str | None,
         raise click.MissingParameter(ctx=context, param=context.command.params[0])
     subjects, last = _told_apart(subjects, needed=controller is None)
     values["froms"] = (*values["froms"], *last)
+    is_kept = values["mutants"] or any(Path(name).is_file() and is_export(read_file(name)) for name in subjects)
+    values["profiles"] = tuple(
+        {versions_of(ClusterOptions.of(values), row): 0 for row in (PROFILES if is_kept else IN_USE)}
+    )
     if controller is not None:
         context.exit(_run_controller(controller, subjects, values, form, path))
     if values["fault"]:
@@ -264,9 +269,7 @@ def _given(name: str, values: dict[str, Any], home: ClusterSpec | None) -> _Give
 
 def _where(values: dict[str, Any], home: ClusterSpec | None) -> ClusterSpec:
     """The cluster on which programs run: the files', or the usual one with a spare node."""
-    return home or replace(
-        USUAL, members=values["members"] or 3, spares=1, versions=versions_of(ClusterOptions.of(values))
-    )
+    return home or replace(USUAL, members=values["members"] or 3, spares=1, versions=values["profiles"][0])
 
 
 def _run_as_is(subjects: Sequence[str], values: dict[str, Any], form: str, path: Path | None) -> ExitCode:
@@ -308,7 +311,7 @@ def _run_controller(command: str, events: Sequence[str], values: dict[str, Any],
 
     controller = Controller(command, Path.cwd(), values["manifests"] and values["manifests"].absolute())
     budget = seconds_of(values["time_budget"]) if values["time_budget"] not in (None, "all") else None
-    where = _home(values) or replace(_where(values, None), versions=versions_of(ClusterOptions.of(values), TODAY))
+    where = _where(values, _home(values))
     given = [(name, values[name]) for name in ("manifests", "members", "kubernetes", "kube_ovn", "ovs") if values[name]]
     given = [("controller", command), *given, *(("from", name) for name in values["froms"])]
     options = [word for name, value in given for word in (f"--{name.replace('_', '-')}", str(value))]
@@ -325,14 +328,12 @@ def _settings(values: dict[str, Any]) -> Settings:
     usual = FOR_MUTANTS if values["mutants"] else "all" if values["runs"] else BUDGET
     asked = values["time_budget"] or usual
     budget = None if asked == "all" else seconds_of(asked)
-    given = versions_of(ClusterOptions.of(values))
     directory = values["corpus"] or corpus_stage.beside()
-    releases = (values[name] is not None for name in ("kubernetes", "kube_ovn", "ovs"))
     return Settings(
         budget=budget,
         runs=values["runs"],
         jobs=values["jobs"] or os.cpu_count() or 1,
-        profiles=combined(given, *releases),
+        profiles=values["profiles"],
         corpus=corpus_stage.read(directory) if directory is not None else (),
         replays=values["replays"],
         time_scale=values["time_scale"],

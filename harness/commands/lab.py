@@ -137,17 +137,14 @@ def lab(
         raise BadInput(f"a lab needs the package {missing[0]}", todo=extras.install("lab"))
     if shutil.which("kubectl") is None:
         say("note: kubectl is not here; Debian has it in the package kubernetes-client")
-    is_open = source.unnamed and not (source.options.kubernetes or source.options.kube_ovn or game_day)
+    if not (game_day or source.files) and source.options.seed is None:  # a seed means the same run in later releases
+        source = replace(source, releases=TODAY)
     if game_day == 0:
         game_day = context.params["game_day"] = int.from_bytes(os.urandom(2), "big") + 1
     again = shlex.split(typed(context))
-    if is_open:  # a seed's game day stays the same in later releases, whose installations of today are others
-        today = {"kubernetes": ".".join(map(str, TODAY.kubernetes)), "kube_ovn": TODAY.kube_ovn, "ovs": TODAY.ovs}
-        source = replace(
-            source,
-            options=replace(source.options, kubernetes=today["kubernetes"], kube_ovn=TODAY.kube_ovn, ovs=TODAY.ovs),
-        )
-        again += ["--kubernetes", today["kubernetes"], "--kube-ovn", TODAY.kube_ovn, "--ovs", TODAY.ovs]
+    if source.releases is TODAY:
+        today = TODAY.options(ovs=source.backend == "sim").items()
+        again += [word for option, release in today if option not in again for word in (option, release)]
     again += ["--", *command] if command else []
     where = source.words()
     if game_day is not None:

@@ -72,7 +72,9 @@ def _plan(
     source.check_node(asked.node if asked.verb != "restore" else "")
     found = look(source)
     made = _make(asked, found, source)
-    if not source.lab_words:
+    if source.lab_words:
+        made = replace_fields(made, lab=source.spec().versions)
+    else:
         uid = (source.is_cluster and source.options.allow_cluster) or ""  # connecting has compared it
         made = replace_fields(made, bound=Binding.of(found.view, uid))
     if source.is_cluster:

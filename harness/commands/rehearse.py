@@ -13,6 +13,7 @@ import click
 from click.core import ParameterSource
 
 from harness import executors, runbook, tape
+from harness.cluster.spec import TODAY
 from harness.commands import rehearsing, twin
 from harness.commands.aloud import aloud
 from harness.commands.asked import PLANS, FileGroup, add_verbs, lab_for
@@ -46,6 +47,7 @@ from harness.rehearsal.fault_catalogue import FAULTS, ROLES
 from harness.rehearsal.lab_setup import opened
 from harness.report import data
 from harness.report.rehearsal import story_lines, summary_data
+from harness.runbook.plan_export import is_export
 from harness.search import fault_plans, receipt
 from harness.search.rehearse import Request, Words, wanted_by
 from harness.util.signals import held
@@ -226,7 +228,7 @@ def _rehearse(
     chosen = [fault_catalogue.named(name) for name in (given.faults or ",".join(FAULTS)).split(",")]
     hits = tuple(map(PlannedFault.parse, given.hits))
     budget = seconds_of(given.time_budget) if given.time_budget else None
-    source = lab_like(ClusterSource.of(context, changes=True))
+    source = _source(context, given, plan, book.content if book else b"")
     source.check_node(wanted.node if wanted is not None and wanted.verb != "restore" else "")
     assert source.backend is not None, "Source.of saw to it"
     _fits(given, source.backend, "runbook" if book is not None else wanted.verb if wanted is not None else "")
@@ -268,6 +270,16 @@ def _rehearse(
     context.exit(rehearsing.run(asked, form, path, report, given.dask, given.at_least, details=given.details))
 
 
+def _source(context: click.Context, given: RehearseOptions, plan: Plan | None, text: bytes) -> ClusterSource:
+    """The lab, with the releases in use. What may have been written down earlier keeps its releases: a ``plan``, the
+    ``text`` of an exported one, a seed, a tape, the place of a fault."""
+    source = lab_like(ClusterSource.of(context, changes=True))
+    if plan is not None:
+        return replace(source, releases=plan.lab or source.releases)
+    is_kept = source.options.seed is not None or given.hits or given.tape_text or is_export(text)
+    return source if is_kept else replace(source, releases=TODAY)
+
+
 COMMANDLINE = ParameterSource.COMMANDLINE
 OF_STEPS = frozenset(("faults", "schedules", "pairs", "dask", "pace", "tape_text", "core", "report", "node", "check"))
 """Parameters that are for steps, or for a record of them."""
@@ -283,7 +295,7 @@ def _run_as_is(context: click.Context, file: str, verb: str | None) -> None:
     given = RehearseOptions.of(context.params)
     form, path = given.form, given.path
     check_writable(path)
-    source = lab_like(ClusterSource.of(context, changes=True))
+    source = _source(context, given, None, Path(file).read_bytes())
     if source.backend != "sim":
         raise BadInput("a script is run against a simulated cluster", todo="leave out --backend")
     with held():

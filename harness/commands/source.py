@@ -45,6 +45,8 @@ class ClusterSource:
     """Files of ``--from``: the cluster itself, or the model for a lab."""
     unnamed: bool = False
     """Whether neither a cluster nor a lab was named, so that :data:`DEFAULT_BACKEND` gives an example."""
+    releases: Versions = EXAMPLE_VERSIONS
+    """Of a lab, as far as neither options nor files name them."""
 
     @classmethod
     def of(cls, context: click.Context, *, changes: bool = False, pipes: bool = False) -> ClusterSource:
@@ -168,7 +170,7 @@ class ClusterSource:
         return ClusterSpec(
             members=options.members,
             spares=options.spares,
-            versions=versions_of(options),
+            versions=versions_of(options, self.releases),
             time_scale=options.time_scale,
             begin=self.begin(),
         )

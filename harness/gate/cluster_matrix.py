@@ -6,11 +6,11 @@ and the rows go through sizes and parts (all of them for the first row).
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
 
 from harness.cluster import DATABASES, ClusterView, Versions
-from harness.cluster.spec import EXAMPLE_VERSIONS, ClusterSpec
+from harness.cluster.spec import EXAMPLE_VERSIONS, TODAY, ClusterSpec
 from harness.errors import BadInput
 
 PROFILES: tuple[Versions, ...] = (
@@ -23,6 +23,8 @@ PROFILES: tuple[Versions, ...] = (
 """Rows of (Kubernetes, Kube-OVN, OVS): without and with pod-deletion-cost, without pre-vote, with an early and with a
 full one, and the start script and leader checker without saved headers, with them, with live cluster ids, and with the
 check that deletes databases."""
+IN_USE = (TODAY, EXAMPLE_VERSIONS, *PROFILES[2:])
+"""The same differences, beginning with the releases in use."""
 
 FOLLOWER, LEADER, FIRST, FIRST_LEADS, NEW = "follower", "leader", "first", "first, leads", "newcomer"
 SIZES = {"remove": (3, 5), "replace": (3, 5), "add": (2, 4), "repair": (3, 5), "recover": (3,)}
@@ -75,22 +77,6 @@ def cluster_variants(
         for at, size in enumerate(chosen):
             found.append(ClusterVariant(size, *parts[(row + at) % len(parts)], versions, base=base))
     return found
-
-
-def combined(given: Versions | None, kubernetes: bool, kube_ovn: bool, ovs: bool) -> tuple[Versions, ...]:
-    """The profiles, with those releases in place that were asked for."""
-    if given is None:
-        return PROFILES
-    rows: Iterator[Versions] = (
-        replace(
-            row,
-            kubernetes=given.kubernetes if kubernetes else row.kubernetes,
-            kube_ovn=given.kube_ovn if kube_ovn else row.kube_ovn,
-            ovs=given.ovs if ovs else row.ovs,
-        )
-        for row in PROFILES
-    )
-    return tuple(dict.fromkeys(rows))
 
 
 def target(shape: ClusterVariant, view: ClusterView) -> str:

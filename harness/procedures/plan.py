@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import hashlib
 import json
+import re
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import asdict, dataclass
 from typing import Any, TypeGuard
 
-from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Workload, health
+from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Versions, Workload, health
 from harness.cluster.addresses import split_list
 from harness.cluster.forecast import Forecast
 from harness.cluster.preflight import Check
@@ -57,6 +58,8 @@ class Plan:
     """The cluster that it was made for, where that is a real one."""
     exported_steps: tuple[Step, ...] | None = ()
     """All steps that it had when it was exported, if it was read from a runbook; None if the runbook does not say."""
+    lab: Versions | None = None
+    """The releases of the lab that it was made for, where that is no real cluster."""
 
     @property
     def refusals(self) -> tuple[Check, ...]:
@@ -149,6 +152,7 @@ class Plan:
             "checks": [check.as_dict() for check in self.checks],
             "steps": [step.as_dict() for step in self.steps],
             **({"cluster": self.bound.as_dict()} if self.bound is not None else {}),
+            **({"lab": _releases(self.lab)} if self.lab is not None else {}),
         }
 
 
@@ -226,6 +230,7 @@ def load(text: str, source: str = "the text") -> Plan:
             notes=tuple(data["notes"]),
             checks=tuple(Check.from_dict(check) for check in data["checks"]),
             bound=Binding.from_dict(data["cluster"]) if data.get("cluster") else None,
+            lab=_lab(data["lab"]) if data.get("lab") else None,
         )
         wanted = data["digest"]
     except (ValueError, KeyError, TypeError, AttributeError) as error:
@@ -235,6 +240,18 @@ def load(text: str, source: str = "the text") -> Plan:
     if plan.digest != wanted:
         raise BadInput(f"{source}: its steps do not fit its digest {wanted}", todo="make the plan anew")
     return plan
+
+
+def _releases(lab: Versions) -> dict[str, str]:
+    return {"kubernetes": ".".join(map(str, lab.kubernetes)), "kubeOvn": lab.kube_ovn, "ovs": lab.ovs}
+
+
+def _lab(data: Mapping[str, str]) -> Versions:
+    """The reverse of :func:`_releases`."""
+    _check("lab", data, _releases(Versions()))
+    if not (release := re.fullmatch(r"([0-9]{1,2})\.([0-9]{1,3})", data["kubernetes"])):
+        raise ValueError(f"{data['kubernetes']!r} is no Kubernetes release")
+    return Versions((int(release[1]), int(release[2])), data["kubeOvn"], data["ovs"])
 
 
 def _reason(error: Exception) -> str:

@@ -65,7 +65,12 @@ def replay(case: Case, words: Words, backend: str = "sim") -> str:
     if not saved:
         line += ["--procedure", case.wanted.procedure] if case.wanted.procedure != "guarded" else []
         line += ["--accept-stall"] * case.wanted.accept_stall + ["--mend"] * case.wanted.mend
-    line += _cluster(case.spec, words, backend)
+    line += _cluster(case.spec, words)
+    is_drawn = backend == "sim" and (case.depth or case.edits or case.turns or case.seed is not None)
+    is_open = not (words.froms or case.hits or is_drawn)
+    usual = {} if is_open else USUAL.versions.options()  # a calm run would begin with the releases in use
+    for option, release in case.spec.versions.options(ovs=backend == "sim").items():
+        line += [option, release] if release != usual.get(option) or option in words.typed.split() else []
     line += ["--pace", f"{case.pace:g}"] if case.pace else []
     line += ["--another-leads"] if case.moved else []
     if backend != "sim":
@@ -81,8 +86,8 @@ def replay(case: Case, words: Words, backend: str = "sim") -> str:
     return shlex.join([*line, *(["--", *words.arguments] if words.arguments else [])])
 
 
-def _cluster(spec: ClusterSpec, words: Words, backend: str) -> list[str]:
-    """Options for what differs from :data:`USUAL`. Real servers have the release that is installed."""
+def _cluster(spec: ClusterSpec, words: Words) -> list[str]:
+    """Options for what differs from :data:`USUAL`."""
     line: list[str] = []
     for name in words.froms:
         line += ["--from", name]
@@ -93,10 +98,6 @@ def _cluster(spec: ClusterSpec, words: Words, backend: str) -> list[str]:
         line += ["--spares", str(spec.spares)] if spec.spares != USUAL.spares else []
     for fault, node in spec.begin:
         line += ["--begin", f"{fault}@{node}"]
-    kubernetes = ".".join(map(str, spec.versions.kubernetes))
-    line += ["--kubernetes", kubernetes] if spec.versions.kubernetes != USUAL.versions.kubernetes else []
-    line += ["--kube-ovn", spec.versions.kube_ovn] if spec.versions.kube_ovn != USUAL.versions.kube_ovn else []
-    line += ["--ovs", spec.versions.ovs] if backend == "sim" and spec.versions.ovs != USUAL.versions.ovs else []
     return line
 
 

@@ -61,6 +61,12 @@ def is_script(text: str) -> bool:
     return text.startswith("#!") and _DIGEST_OF_SCRIPT.search(text) is not None
 
 
+def is_export(data: bytes) -> bool:
+    """Whether ``ovnswap plan`` wrote it, as a page or as a script."""
+    text = data.decode(errors="replace")
+    return any(mark.search(text) for mark in (PLAN, _DIGEST_OF_SCRIPT, _DATA))
+
+
 def plan_mark(plan: Plan) -> str:
     """What a runbook says of its plan, unseen."""
     return f"<!-- ovnswap plan {_json({**_about(plan), 'steps': [step.as_dict() for step in plan.steps]})} -->"

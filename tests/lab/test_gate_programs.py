@@ -28,6 +28,7 @@ from harness.rehearsal.case import PlannedFault, Position
 WHY = sandbox.unavailable()
 in_a_sandbox = pytest.mark.skipif(bool(WHY), reason=f"there is no sandbox here: {WHY}")
 FEW = ("--runs", "1", "--jobs", "1", "--replays", "0", "--members", "3", "--kube-ovn", "v1.13.15")
+FEW += ("--kubernetes", "1.20", "--ovs", "3.1")
 N = "kubectl -n kube-system"
 READABLE = f"{N} rollout restart deploy/ovn-central\n{N} rollout status deploy/ovn-central\n"
 UNREADABLE = f"""#!/bin/bash

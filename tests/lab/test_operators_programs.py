@@ -16,6 +16,7 @@ WHY = sandbox.unavailable()
 in_a_sandbox = pytest.mark.skipif(bool(WHY), reason=f"there is no sandbox here: {WHY}")
 PROGRAMS = ROOT / "tests" / "runbooks" / "operators"
 FEW = ("--runs", "1", "--jobs", "1", "--replays", "0", "--kube-ovn", "v1.13.15")
+FEW += ("--kubernetes", "1.20", "--ovs", "3.1")
 FIVE = ("--members", "5", "--", "kube-ovn-control-plane3")
 WRONG = {
     "add.py": None,

@@ -36,6 +36,7 @@ def test_some_faults_at_all_places_end_well() -> None:
 
 
 BADLY = (*REMOVE, "--faults", "wipe", "--runs", "3", "--jobs", "1", "-v")
+BADLY += ("--kubernetes", "1.20", "--kube-ovn", "v1.13.15", "--ovs", "3.1")
 
 
 @pytest.fixture(scope="module")

@@ -11,7 +11,7 @@ import pytest
 from support_cli import ovnswap
 
 from harness import executors
-from harness.cluster.spec import EXAMPLE_VERSIONS, ClusterSpec
+from harness.cluster.spec import EXAMPLE_VERSIONS, TODAY, ClusterSpec
 from harness.errors import BadInput
 from harness.procedures.plan import Plan
 from harness.procedures.wanted import Wanted, make
@@ -26,6 +26,8 @@ from harness.tape import Edit
 LEAVER = "kube-ovn-control-plane3"
 REMOVE = ("rehearse", "remove", LEAVER)
 WANTED = Wanted("guarded", "remove", LEAVER)
+NAMED = "--kubernetes 1.20 --kube-ovn v1.13.15"
+"""A calm run without a seed would have the releases in use."""
 
 
 def summary(hit: str, verdict: Verdict = Verdict.DONE, reasons: tuple[str, ...] = (), zero: float = 0.0) -> RunSummary:
@@ -34,7 +36,7 @@ def summary(hit: str, verdict: Verdict = Verdict.DONE, reasons: tuple[str, ...] 
 
 
 def plan() -> Plan:
-    with closing(executors.create("sim", ClusterSpec())) as lab:
+    with closing(executors.create("sim", ClusterSpec(versions=TODAY))) as lab:
         return make(WANTED, lab.view(), lab.files)
 
 
@@ -85,11 +87,11 @@ def test_a_report_that_cannot_be_written_is_refused_before_any_run(tmp_path: Pat
 
 
 def test_stories_have_a_line_for_ovsdb() -> None:
-    result = ovnswap(*REMOVE, "--faults", "wipe", "--runs", "3", "--jobs", "1", "-v")
+    result = ovnswap(*REMOVE, "--faults", "wipe", "--runs", "3", "--jobs", "1", "-v", *NAMED.split(), "--ovs", "3.1")
     lines = result.stdout.splitlines()
     sim = next(line for line in lines if "  replay: " in line).partition("replay: ")[2]
     real = next(line for line in lines if "  ovsdb:  " in line).partition("ovsdb:  ")[2]
-    assert real.replace(" --backend ovsdb", "") == sim != real
+    assert real.replace(" --backend ovsdb", "") == sim.replace(" --ovs 3.1", "") != real
 
 
 def test_the_line_for_ovsdb_leaves_out_what_real_servers_refuse() -> None:
@@ -97,7 +99,7 @@ def test_the_line_for_ovsdb_leaves_out_what_real_servers_refuse() -> None:
     wanted = replace(WANTED, accept_stall=True)
     case = Case(wanted, ClusterSpec(members=5, spares=1, versions=versions), seed=7)
     line = replay(case, Words(f"remove {LEAVER}"), "ovsdb")
-    assert line == f"ovnswap rehearse remove {LEAVER} --accept-stall --members 5 --backend ovsdb --calm"
+    assert line == f"ovnswap rehearse remove {LEAVER} --accept-stall --members 5 {NAMED} --backend ovsdb --calm"
     assert replay(case, Words(f"remove {LEAVER}")).endswith("--members 5 --ovs 3.5 --seed 7 --calm")
 
 
@@ -105,7 +107,7 @@ def test_a_run_without_a_fault_has_a_line_of_its_own() -> None:
     """Else the line would try all faults, and on real servers none."""
     case = Case(WANTED, ClusterSpec(spares=1), seed=7, moved=True)
     assert replay(case, Words(f"remove {LEAVER}")).endswith(f"{LEAVER} --another-leads --seed 7 --calm")
-    assert replay(case, Words(f"remove {LEAVER}"), "ovsdb").endswith(f"{LEAVER} --another-leads --backend ovsdb --calm")
+    assert replay(case, Words(f"remove {LEAVER}"), "ovsdb").endswith(f"{NAMED} --another-leads --backend ovsdb --calm")
 
 
 def test_a_schedule_that_is_no_seed_is_a_tape() -> None:
