@@ -79,9 +79,14 @@ everything() {
 nightly() {
   export OVN_SAMPLE=all OVN_KIND=${OVN_KIND:-auto} OVN_PROFILE=${OVN_PROFILE:-ovn-pr}
   ! command -v cc >/dev/null || compiled
+  ! command -v micromamba >/dev/null || stage "older API servers, and a controller in Go" ci/kubernetes.sh all
   stage "our own procedures, gated" .venv/bin/ovnswap gate guarded --time-budget all --runs "${GATE_RUNS:-600}" \
     --corpus scenarios/corpus --replays 0 --report $REPORTS/gate
   everything
+  if [ $EUID = 0 ] && command -v micromamba >/dev/null && [ "$OVN_KIND" != 0 ]; then # images from packages: both ends
+    LAB_KUBERNETES=1.20 on_kind kind-1.20 scenarios
+    LAB_KUBERNETES=1.34 on_kind kind-1.34 scenarios
+  fi
 }
 
 # ovnswap as one file, tried where there is nothing but busybox and the C library of CentOS 7.
@@ -97,7 +102,7 @@ one_file() {
 # Real ovn-central pods. OVN_KIND: 0 leaves them out, 1 demands them, "auto" runs them where Docker can be had, "ready" only
 # where it runs and has the images. OVN_WITHIN: seconds in which all stages are to end; this one, the last, gets no more
 # than is left of them.
-on_kind() {
+on_kind() { # on_kind [REPORT TESTS...]
   local status=0
   if [ "${OVN_KIND:-0}" = 0 ]; then
     echo "SKIPPED: scenarios on kind, which need Docker and a quarter of an hour: make nightly, or make test OVN_KIND=1"
@@ -108,7 +113,7 @@ on_kind() {
     return
   fi
   printf '== scenarios on kind\n'
-  KIND_LEFT=${OVN_WITHIN:+$((OVN_WITHIN - SECONDS))} ci/on-kind.sh $REPORTS/kind || status=$?
+  KIND_LEFT=${OVN_WITHIN:+$((OVN_WITHIN - SECONDS))} ci/on-kind.sh "$REPORTS/${1:-kind}" "${@:2}" || status=$?
   if [ $status = 75 ] && [ "$OVN_KIND" != 1 ] && [[ ",${OVN_REQUIRE:-}," != *,kind,* ]]; then
     return
   fi

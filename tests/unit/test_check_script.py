@@ -31,7 +31,7 @@ LAB = """#!/bin/bash
 """
 KIND = """#!/bin/bash
 trap 'echo "kind removed" >>log; kill $!; exit 143' INT TERM
-echo "kind${KIND_LEFT:+ within $KIND_LEFT s}" >>log
+echo "kind${2:+ $LAB_KUBERNETES $2}${KIND_LEFT:+ within $KIND_LEFT s}" >>log
 [ ! -e slow ] || { touch begun; sleep 600 & wait $!; }
 """
 
@@ -41,7 +41,14 @@ def checkout(tmp_path: Path) -> Path:
     (tmp_path / "ci").mkdir()
     shutil.copy(ROOT / "ci" / "check.sh", tmp_path / "ci")
     nothing = "#!/bin/bash\n"
-    others = "ci/ovs-roots.sh", "ci/one-file/build.sh", ".venv/bin/ovnswap", "bin/cc"
+    others = (
+        "ci/ovs-roots.sh",
+        "ci/kubernetes.sh",
+        "bin/micromamba",
+        "ci/one-file/build.sh",
+        ".venv/bin/ovnswap",
+        "bin/cc",
+    )
     scripts = {"ci/on-kind.sh": KIND, "ci/lab.sh": LAB, ".venv/bin/python": PYTHON}
     for name, text in {**dict.fromkeys(others, nothing), **scripts}.items():
         path = tmp_path / name
@@ -105,7 +112,8 @@ def test_ci_runs_pods_where_the_images_are_and_says_so_where_not(checkout: Path,
 def test_the_nightly_run_compiles_and_takes_no_samples(checkout: Path) -> None:
     with start(checkout, "nightly", "") as process:
         process.communicate(timeout=60)
-    assert log(checkout) == ["compile", "simulator, all", "real servers, all", "kind"]
+    ends = ["kind 1.20 scenarios", "kind 1.34 scenarios"] if os.geteuid() == 0 else []
+    assert log(checkout) == ["compile", "simulator, all", "real servers, all", "kind", *ends]
 
 
 @pytest.mark.parametrize("sent", [signal.SIGINT, signal.SIGTERM])
