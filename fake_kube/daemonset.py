@@ -28,11 +28,12 @@ class DaemonSetController(Watcher):
         """A DaemonSet as a client has written it, with what the API server fills in. It can't surge before 1.22."""
         spec, strategy = new["spec"], new["spec"].get("updateStrategy") or {}
         rolling = strategy.get("rollingUpdate") or {}
-        if not self._api.kubernetes.daemonset_surge and rolling.get("maxSurge"):
+        if not self._api.kubernetes.daemonset_surge and "maxSurge" in rolling:
             unavailable = rolling.get("maxUnavailable", 1)
-            rolling = {"maxUnavailable": 1 if unavailable in (0, "0%") else unavailable}
+            rolling = {"maxUnavailable": 1 if rolling["maxSurge"] and unavailable in (0, "0%") else unavailable}
             spec = {**spec, "updateStrategy": {**strategy, "rollingUpdate": rolling}}
-        limits = {"maxSurge": 0, "maxUnavailable": 0 if rolling.get("maxSurge") else 1}
+        limits = {"maxSurge": 0} if self._api.kubernetes.daemonset_surge else {}
+        limits["maxUnavailable"] = 0 if rolling.get("maxSurge") else 1
         spec = templates.checked(old, {"revisionHistoryLimit": 10} | spec, "updateStrategy", limits)
         meta = self._api.checked(new, self._api.deployments)
         count = int(old["metadata"]["annotations"][TEMPLATES]) if old is not None else 0

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable
 from dataclasses import dataclass, field
 from typing import Any
 
@@ -150,18 +150,6 @@ def defined(definition: dict[str, Any], version: dict[str, Any] | None = None) -
     )
 
 
-# -- questions about the resources that are ``known`` -----------------------------------------------------------------
-
-
-def groups(known: Iterable[Resource]) -> Iterator[tuple[str, str]]:
-    """Each (group, version) but the core's, once."""
-    yield from dict.fromkeys((one.group, one.version) for one in known if one.group)
-
-
 def found(known: Iterable[Resource], group: str, version: str, name: str) -> Resource | None:
     """The resource of a URL."""
     return next((one for one in known if (one.group, one.version, one.name) == (group, version, name)), None)
-
-
-def of(known: Iterable[Resource], group: str, version: str) -> list[Resource]:
-    return [one for one in known if (one.group, one.version) == (group, version)]

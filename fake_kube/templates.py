@@ -27,7 +27,7 @@ def checked(old: Object | None, spec: Object, how: str, limits: Object) -> Objec
     if kind != "RollingUpdate":
         return {**spec, how: {"type": kind}}
     rolling = limits | (strategy.get("rollingUpdate") or {})
-    if not any(resolve(rolling[name], 100, up=True) for name in ("maxSurge", "maxUnavailable")):
+    if not any(resolve(rolling[name], 100, up=True) for name in limits):
         field = f"spec.{how}.rollingUpdate.maxUnavailable"
         raise ValueError(f"{field}: Invalid value: 0: may not be 0 when `maxSurge` is 0")
     return {**spec, how: {"type": kind, "rollingUpdate": rolling}}

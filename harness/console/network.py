@@ -13,24 +13,28 @@ from harness.cluster import CENTRAL
 SERVICES = {"ovn-nb": 6641, "ovn-sb": 6642, "ovn-northd": 6643}
 """Kube-OVN's services and their ports. The pod behind each has the label SERVICE-leader."""
 RANGE = ip_network("10.96.0.0/16")
-_USUAL = {"internalTrafficPolicy": "Cluster", "ipFamilies": ["IPv4"], "ipFamilyPolicy": "SingleStack"}
 
 
-def first_services(namespace: str) -> Iterator[Object]:
+def _usual(kube: Cluster) -> Object:
+    later = {"internalTrafficPolicy": "Cluster"} if kube.kubernetes.version >= (1, 22) else {}
+    return {**later, "ipFamilies": ["IPv4"], "ipFamilyPolicy": "SingleStack"}
+
+
+def first_services(kube: Cluster) -> Iterator[Object]:
     """That of the API server, and Kube-OVN's (charts/kube-ovn/templates/nb-svc.yaml and its neighbours)."""
-    yield _service("default", "kubernetes", 1, {"name": "https", "port": 443, "targetPort": 6443})
+    yield _service("default", "kubernetes", 1, {"name": "https", "port": 443, "targetPort": 6443}, _usual(kube))
     for number, (name, port) in enumerate(SERVICES.items(), start=11):
-        chosen = {"app": CENTRAL, f"{name}-leader": "true"}
-        yield _service(namespace, name, number, {"name": name, "port": port, "targetPort": port}, selector=chosen)
+        more = _usual(kube) | {"selector": {"app": CENTRAL, f"{name}-leader": "true"}}
+        yield _service(kube.namespace, name, number, {"name": name, "port": port, "targetPort": port}, more)
 
 
-def _service(namespace: str, name: str, number: int, port: Object, **more: Object) -> Object:
+def _service(namespace: str, name: str, number: int, port: Object, more: Object) -> Object:
     spec: Object = {
         "clusterIP": str(RANGE[number]),
         "clusterIPs": [str(RANGE[number])],
         "ports": [port | {"protocol": "TCP"}],
     }
-    spec |= {"sessionAffinity": "None", "type": "ClusterIP", **_USUAL, **more}
+    spec |= {"sessionAffinity": "None", "type": "ClusterIP", **more}
     meta = {"name": name, "namespace": namespace}
     return {"apiVersion": "v1", "kind": "Service", "metadata": meta, "spec": spec, "status": {"loadBalancer": {}}}
 
@@ -52,7 +56,7 @@ def allocated(kube: Cluster, item: Object, old: Object) -> Object:
         if why:
             said = f'spec.clusterIPs: Invalid value: ["{address}"]: failed to allocate IP {address}: {why}'
             raise answers.invalid(resources.SERVICES, item["metadata"].get("name", ""), said)
-    spec = _USUAL | spec | {"clusterIP": address, "clusterIPs": [address]}
+    spec = _usual(kube) | spec | {"clusterIP": address, "clusterIPs": [address]}
     if spec["type"] in ("NodePort", "LoadBalancer"):
         used = {port.get("nodePort") for one in (spec, *others) for port in one.get("ports", ())}
         free = (number for number in range(30086, 32768) if number not in used)

@@ -34,21 +34,23 @@ class Objects:
     def __init__(self, cluster: LabCluster, times: Times, authority: str = "") -> None:
         """``authority``: the certificate by which pods know the API server."""
         self.times = times
+        self.release = cluster.spec.versions.kubernetes
         self.watched: list[Resource] = []
         self.changed = asyncio.Event()
         self.silent = False
         self.news = 0
         self._store = cluster.kube.store
         self._kube = cluster.kube
-        for resource in schemas.served():
+        for resource in schemas.served(self.release):
             if resource.kind not in self._store.resources:
                 self._store.add(resource)
         healthy = {"conditions": [{"type": "Healthy", "status": "True", "message": "ok"}]}
-        components = [
+        components: list[Object] = [
             {"apiVersion": "v1", "kind": "ComponentStatus", "metadata": {"name": name}, **healthy}
             for name in ("controller-manager", "etcd-0", "scheduler")
         ]
-        for item in (*schemas.first_objects(), *components, *network.first_services(cluster.kube.namespace)):
+        roles = schemas.recorded(self.release)["objects"].values()
+        for item in (*roles, *components, *network.first_services(cluster.kube)):
             meta = {"uid": uid(*key_of(item)), "creationTimestamp": stamp(0.0)}
             self._store.put({**item, "metadata": item["metadata"] | meta})
         self._told = self._store.version

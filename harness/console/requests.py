@@ -319,7 +319,7 @@ class Requests:
         """As the server keeps it. Raises :class:`Refusal`."""
         ways = {"Warn": wanted.warnings.append, "Ignore": lambda _said: None, "Strict": None}
         unknown, version = ways[wanted.query.get("fieldValidation") or "Warn"], self._objects.definition(about.resource)
-        found = schemas.read(about.resource, item, old, version=version, unknown=unknown, **how)
+        found = schemas.read(self._objects.release, about.resource, item, old, version=version, unknown=unknown, **how)
         wanted.admit(found)
         return found
 

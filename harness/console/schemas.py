@@ -1,9 +1,10 @@
 """Reads what a client has written as a real API server does, by the schemas of Kubernetes or of a
 CustomResourceDefinition: types and values are checked, unknown fields refused or left out, defaults filled in.
 
-``schemas.json`` has what Kubernetes 1.34.0 serves at /openapi/v3, without descriptions (``ci/kubernetes.sh`` gets that
-server, and ``python tests/lab/real_kubernetes.py`` writes the file anew). ``rules.toml`` and ``rules.py`` add what a
-server does and its documents do not say.
+``schemas.json`` has what Kubernetes 1.34.0 serves at /openapi/v3, without descriptions, and ``older_schemas.json`` a
+merge patch from each recorded release to the one before it (``ci/kubernetes.sh all`` gets these servers, and ``python
+tests/lab/real_kubernetes.py`` writes the files anew). ``rules.toml`` and ``rules.py`` add what a server does and its
+documents do not say.
 """
 
 from __future__ import annotations
@@ -12,19 +13,21 @@ import json
 import operator
 import re
 import tomllib
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, field
 from functools import cache
 from importlib.resources import files
 from typing import Any
 
-from fake_kube import answers, resources
+from fake_kube import answers, patches, resources
 from fake_kube.resources import Resource
 from fake_kube.store import POLICIES
 from harness.console import rules
 
 Object = dict[str, Any]
+Release = tuple[int, int]
 
+NEWEST = (1, 34)
 META = "io.k8s.apimachinery.pkg.apis.meta.v1.ObjectMeta"
 _ABSENT = object()
 _TYPES = {bool: "boolean", int: "integer", float: "number", str: "string", list: "array", dict: "object"}
@@ -52,10 +55,13 @@ _NAMES = {"Namespace": "label", "Service": "label", "Event": "segment", "APIServ
 
 
 @cache
-def recorded() -> Mapping[str, Mapping[str, Any]]:
-    found: Mapping[str, Mapping[str, Any]] = json.loads(
-        files(__package__).joinpath("schemas.json").read_text(encoding="utf-8")
-    )
+def recorded(release: Release = NEWEST) -> Mapping[str, Mapping[str, Any]]:
+    """Of that release; if it was not recorded, of the next one that was, or of the newest."""
+    found: Object = json.loads(files(__package__).joinpath("schemas.json").read_bytes())
+    older = json.loads(files(__package__).joinpath("older_schemas.json").read_bytes()) if release < NEWEST else {}
+    for name, patch in older.items():
+        if tuple(map(int, name.split("."))) >= release:
+            found = patches.merged(found, patch)
     return found
 
 
@@ -65,19 +71,20 @@ def _added() -> Object:
 
 
 @cache
-def _type(name: str) -> Object:
+def _type(name: str, release: Release) -> Object:
     """With the rules for its fields, and its short ``name``."""
-    schema, short = recorded()["types"][name], ".".join(name.split(".")[-3:])
-    added = {key: schema["properties"][key] | more for key, more in _added().get(short, {}).items()}
-    return {**schema, "name": short, "properties": schema.get("properties", {}) | added}
+    schema, short = recorded(release)["types"][name], ".".join(name.split(".")[-3:])
+    added = _added().get(short, {})
+    fields = {key: one | added.get(key, {}) for key, one in schema.get("properties", {}).items()}
+    return {**schema, "name": short, "properties": fields}
 
 
 @cache
-def served() -> list[Resource]:
+def served(release: Release) -> list[Resource]:
     """The resources of a real server."""
     known = {"scale": resources.SCALE, "status": resources.STATUS, "token": ("TokenRequest", resources.CREATE)}
     found = []
-    for named, one in recorded()["resources"].items():
+    for named, one in recorded(release)["resources"].items():
         group, version, kind = ["", *named.split("/")][-3:]
         parts = {name: known[name] for name in one["parts"] if name in known}
         how = tuple(one.get("shortNames", ())), one["namespaced"], tuple(one["verbs"]), parts
@@ -90,12 +97,8 @@ def of_real(resource: Resource) -> Object:
     return dict(recorded()["resources"].get(f"{resource.api}/{resource.kind}", {}))
 
 
-def first_objects() -> Iterable[Object]:
-    """The roles, bindings and priority classes of a new cluster that manifests refer to."""
-    return recorded()["objects"].values()
-
-
 def read(
+    release: Release,
     resource: Resource,
     item: Object,
     old: Object | None = None,
@@ -109,9 +112,9 @@ def read(
 
     ``unknown`` is told of each unknown field; without it they are refused. Raises :class:`fake_kube.answers.Refusal`.
     """
-    reader = _Reader(defined=version is not None)
+    reader = _Reader(release, defined=version is not None)
     if version is None:
-        schema = {"$ref": recorded()["kinds"][f"{resource.api}/{resource.kind}"]}
+        schema = {"$ref": recorded(release)["kinds"][f"{resource.api}/{resource.kind}"]}
     else:
         schema = {"type": "object", **version["schema"]["openAPIV3Schema"], "x-kubernetes-embedded-resource": True}
     new: Object = reader.value(schema, item, "", old)
@@ -143,6 +146,7 @@ def read(
 class _Reader:
     """``defined``: by a definition of a user (apiextensions, pkg/apiserver/validation), and not by Go's types."""
 
+    release: Release
     defined: bool = False
     unknown: list[str] = field(default_factory=list)
     misread: list[str] = field(default_factory=list)
@@ -152,7 +156,7 @@ class _Reader:
         if value == old and type(value) is type(old):
             return value
         if "$ref" in schema:
-            schema = _type(schema["$ref"]) | schema
+            schema = _type(schema["$ref"], self.release) | schema
         is_go = "name" in schema or not self.defined
         types = [one["type"] for one in (schema, *schema.get("oneOf", ())) if "type" in one]
         types = ["integer", "string"] if schema.get("x-kubernetes-int-or-string") else types

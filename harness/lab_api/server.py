@@ -35,12 +35,11 @@ from harness.console.quick.words import Unsure
 from harness.console.requests import APPLY, Asked, Requests, Target, Wanted, decoded, target
 from harness.console.times import TICK, Times
 from harness.errors import OvnswapError
-from harness.lab_api import discovery, openapi, protobuf
+from harness.lab_api import discovery, protobuf
 from harness.lab_api.access import Access, Act, User
 from harness.lab_api.channels import PROTOCOLS, Channels, talk
 from harness.lab_api.folders import HOST
 from harness.lab_api.guarded_loop import guarded_loop
-from harness.lab_api.refused import beyond
 from harness.lab_api.spdy import SpdySocket
 
 Object = dict[str, Any]
@@ -182,6 +181,8 @@ class ApiServer(Changes):
         try:
             answer: Answer = await self._kubectl.answer(words)
         except Unsure:
+            from harness.lab_api.refused import beyond  # it loads the gate and lint, which practising does not need
+
             if why := beyond(words, self.objects.resources):
                 self._containers.note(why)
             return b"real\n"
@@ -302,8 +303,8 @@ class ApiServer(Changes):
             return web.json_response(await self.times.ask(question))
         accept = request.headers.get("Accept", "")
         if words == ["openapi", "v2"] and "protobuf" in accept:
-            return web.Response(body=openapi.packed(openapi.version_2(self.objects)))
-        told = self._told(words)
+            return web.Response(body=discovery.packed(self.objects))
+        told = discovery.answer(self.objects, words)
         if told is not None:
             return web.json_response(told)
         if not is_object:
@@ -335,38 +336,11 @@ class ApiServer(Changes):
             return await self._watch(request, about, wanted)
         return await self._plain(request, about, wanted)
 
-    def _told(self, words: list[str]) -> Object | None:
-        """What the server says of itself."""
-        major, minor = self.cluster.spec.versions.kubernetes
-        known = self.objects.resources
-        match words:
-            case ["version"]:
-                built = {"gitVersion": f"v{major}.{minor}.0", "gitCommit": "simulated", "gitTreeState": "clean"}
-                built |= {"buildDate": "2026-01-01T00:00:00Z", "goVersion": "none", "compiler": "none"}
-                return {"major": str(major), "minor": str(minor), **built, "platform": "linux/amd64"}
-            case ["api"]:
-                return discovery.core_versions()
-            case ["apis"]:
-                return discovery.groups(known)
-            case ["api", version]:
-                return discovery.listed(known, "", version)
-            case ["apis", group]:
-                named = [one for one in discovery.groups(known)["groups"] if one["name"] == group]
-                return {"kind": "APIGroup", "apiVersion": "v1", **named[0]} if named else None
-            case ["apis", group, version]:
-                return discovery.listed(known, group, version)
-            case ["openapi", "v2"]:
-                return openapi.version_2(self.objects)
-            case ["openapi", "v3"]:
-                return openapi.index(self.objects)
-            case ["openapi", "v3", *path]:
-                return openapi.version_3(self.objects, "/".join(["", *path]))
-        return None
-
     async def _plain(self, request: web.Request, about: Target, wanted: Wanted) -> web.Response:
         resource, method = about.resource, request.method
         if method == "POST" and (resource.kind.endswith("Review") and resource.verbs == resources.CREATE):
-            spec = schemas.read(resource, await _body(request), unknown=wanted.warnings.append).get("spec", {})
+            body = await _body(request)
+            spec = schemas.read(self.objects.release, resource, body, unknown=wanted.warnings.append).get("spec", {})
             status = self.access.review(request[_USER], resource, spec)
             review = {"apiVersion": resource.api, "kind": resource.kind, "metadata": {}, "spec": spec, "status": status}
             return web.json_response(review, status=201)

@@ -22,12 +22,16 @@ from typing import Any
 import pytest
 import trustme
 
+from fake_kube import resources as simulated
+
 ROOT = Path(__file__).parents[2]
 HOST = "127.0.0.1"
 PLACE = Path(
     os.environ.get("OVNSWAP_KUBERNETES")
     or Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache", "ovnswap", "kubernetes")
 )
+OLDER = ("1.33", "1.32", "1.31", "1.30", "1.29", "1.25", "1.23", "1.20")
+"""The releases beside the newest that are recorded. conda-forge has none from 1.26 to 1.28."""
 SLOW = 120.0
 """Seconds that a busy machine may need until the server is ready."""
 
@@ -45,9 +49,9 @@ def _free_ports(count: int) -> list[int]:
 
 
 @contextmanager
-def _program(home: Path, name: str, *options: object) -> Iterator[subprocess.Popen[bytes]]:
+def _program(home: Path, name: str, *options: object, place: Path = PLACE) -> Iterator[subprocess.Popen[bytes]]:
     """Runs until the block ends, or this process does."""
-    words = ["setpriv", "--pdeathsig", "KILL", str(PLACE / "bin" / name), *map(str, options)]
+    words = ["setpriv", "--pdeathsig", "KILL", str(place / "bin" / name), *map(str, options)]
     with (home / f"{name}.log").open("wb") as log:
         started = subprocess.Popen(words, stdout=log, stderr=log, cwd=home, start_new_session=True)
         try:
@@ -73,7 +77,8 @@ class Server:
 
 
 @contextmanager
-def opened() -> Iterator[Server]:
+def opened(older: str = "") -> Iterator[Server]:
+    """The newest release, or one of :data:`OLDER`, which has no controllers."""
     with ExitStack() as stack:
         home = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="ovnswap-kubernetes-")))
         store, peers, port, managing = _free_ports(4)
@@ -105,6 +110,8 @@ def opened() -> Iterator[Server]:
                 *("--service-account-issuer", f"https://{HOST}", "--service-account-key-file", key),
                 *("--service-account-signing-key-file", key, "--service-cluster-ip-range", "10.96.0.0/16"),
                 *("--authorization-mode", "RBAC", "--disable-admission-plugins", "ServiceAccount"),
+                *(["--insecure-port=0"] if older == "1.20" else []),
+                place=PLACE / "older" / older if older else PLACE,
             )
         )
         config = home / "kubeconfig"
@@ -119,14 +126,11 @@ def opened() -> Iterator[Server]:
         config.write_text(json.dumps({"apiVersion": "v1", "kind": "Config", **known}))
         found = Server(f"https://{HOST}:{port}", home / "authority.pem", token, config)
         _wait(found, server, home / "kube-apiserver.log")
-        stack.enter_context(
-            _program(
-                home,
-                "kube-controller-manager",
-                *("--kubeconfig", config, "--leader-elect=false", "--bind-address", HOST, "--secure-port", managing),
-                *("--service-account-private-key-file", key),
+        if not older:
+            options = "--kubeconfig", config, "--leader-elect=false", "--bind-address", HOST, "--secure-port", managing
+            stack.enter_context(
+                _program(home, "kube-controller-manager", *options, "--service-account-private-key-file", key)
             )
-        )
         yield found
 
 
@@ -185,32 +189,68 @@ def _short(schema: dict[str, Any], *, required: bool = False) -> dict[str, Any]:
 def _needed(name: str, types: dict[str, Any], found: dict[str, Any]) -> None:
     if name not in found:
         found[name] = types[name]
-        for part in json.dumps(types[name]).split('{"$ref": "')[1:]:
-            _needed(part.partition('"')[0], types, found)
+        for other in _references(types[name]):
+            _needed(other, types, found)
 
 
-def schemas(server: Server) -> dict[str, Any]:
-    """Its resources, the type of each kind (``group/version/kind``), the types, and some objects of a new cluster."""
-    types: dict[str, Any] = {}
-    kinds: dict[str, str] = {}
-    resources = {}
-    for api in ("v1", *(one["preferredVersion"]["groupVersion"] for one in server.get("/apis")["groups"])):
-        root = "/api/v1" if api == "v1" else f"/apis/{api}"
-        listed = server.get(root)["resources"]
-        for one in (one for one in listed if "/" not in one["name"]):
-            parts = [other["name"].partition("/")[2] for other in listed if other["name"].startswith(f"{one['name']}/")]
-            said = {key: one[key] for key in ("name", "namespaced", "verbs", "shortNames", "categories") if key in one}
-            resources[f"{api}/{one['kind']}"] = said | {"parts": parts}
-        for name, schema in server.get(f"/openapi/v3{root}")["components"]["schemas"].items():
-            types[name] = _short(schema)
-            for one in schema.get("x-kubernetes-group-version-kind", ()):
-                kinds["/".join(filter(None, (one["group"], one["version"], one["kind"])))] = name
+def _served(server: Server) -> dict[str, Any]:
+    """Its resources by ``group/version/kind``, each in the first version of its group that has it."""
+    found, seen = {}, set()
+    for api in ("v1", *(one["groupVersion"] for group in server.get("/apis")["groups"] for one in group["versions"])):
+        listed = server.get("/api/v1" if api == "v1" else f"/apis/{api}")["resources"]
+        for one in listed:
+            if "/" not in one["name"] and (api.rpartition("/")[0], one["kind"]) not in seen:
+                seen.add((api.rpartition("/")[0], one["kind"]))
+                parts = [sub["name"].partition("/")[2] for sub in listed if sub["name"].startswith(f"{one['name']}/")]
+                said = {
+                    key: one[key] for key in ("name", "namespaced", "verbs", "shortNames", "categories") if key in one
+                }
+                found[f"{api}/{one['kind']}"] = said | {"parts": parts}
+    return found
+
+
+def _as_newer(schema: dict[str, Any], newer: dict[str, Any]) -> dict[str, Any]:
+    """A type of an older release. Its document says which fields there are, but lacks enums and defaults, and calls
+    fields required that the server does without: that is taken from the ``newer`` one, where that has the field."""
+    if "properties" not in schema or not newer:
+        return newer or schema
+    fields = {key: newer["properties"].get(key, one) for key, one in schema["properties"].items()}
+    for key, one in schema["properties"].items():
+        if _references(one) != _references(fields[key]):  # the field has got another type
+            fields[key] = one
+    required = [key for key in newer.get("required", ()) if key in schema.get("required", ())]
+    return {"type": "object", "properties": fields} | ({"required": required} if required else {})
+
+
+def _references(schema: dict[str, Any]) -> list[str]:
+    return [part.partition('"')[0] for part in json.dumps(schema).split('"$ref": "')[1:]]
+
+
+def schemas(server: Server, newer: dict[str, Any] | None = None) -> dict[str, Any]:
+    """Its resources, the type of each kind (``group/version/kind``), the types, and some objects of a new cluster.
+
+    For an older release, ``newer`` is the record of the next one. The simulated cluster's own kinds stay in it."""
+    resources, documented, kinds = _served(server), {}, {}
+    for api in () if newer else dict.fromkeys(name.rpartition("/")[0] for name in resources):
+        documented |= server.get(f"/openapi/v3/{'api' if api == 'v1' else 'apis'}/{api}")["components"]["schemas"]
+    documented = documented or server.get("/openapi/v2")["definitions"]
+    types = {name: _short(schema) for name, schema in documented.items()}
+    for name, schema in documented.items():
+        for one in schema.get("x-kubernetes-group-version-kind", ()):
+            kinds["/".join(filter(None, (one["group"], one["version"], one["kind"])))] = name
+    if newer:
+        types = newer["types"] | {name: _as_newer(one, newer["types"].get(name, {})) for name, one in types.items()}
+        for own in (f"{one.api}/{one.kind}" for one in simulated.RESOURCES):
+            if own not in resources:
+                resources = {key: one for key, one in resources.items() if key.split("/")[-1] != own.split("/")[-1]}
+                resources[own], kinds[own] = newer["resources"][own], newer["kinds"][own]
     kinds = {kind: name for kind, name in sorted(kinds.items()) if kind in resources}
     found: dict[str, Any] = {}
     for name in kinds.values():
         _needed(name, types, found)
-    objects = {}
-    for path in (f"/apis/{group}.k8s.io/v1/{kind}/{name}" for (group, kind), names in FIRST.items() for name in names):
+    objects = newer["objects"] if newer else {}
+    paths = (f"/apis/{group}.k8s.io/v1/{kind}/{name}" for (group, kind), names in FIRST.items() for name in names)
+    for path in () if newer else paths:
         one = objects[path] = server.get(path)
         one["metadata"] = {key: part for key, part in one["metadata"].items() if key in ("name", "namespace", "labels")}
         for key in ("description", *(["rules"] if "aggregationRule" in one else [])):  # a controller writes these rules
@@ -219,15 +259,30 @@ def schemas(server: Server) -> dict[str, Any]:
     return {"release": server.get("/version")["gitVersion"], **parts}
 
 
+def difference(old: Any, new: Any) -> Any:
+    """The merge patch that makes ``new`` of ``old``."""
+    if not (isinstance(old, dict) and isinstance(new, dict)):
+        return new
+    changed = {key: difference(old.get(key), part) for key, part in new.items() if part != old.get(key)}
+    return {key: None for key in old if key not in new} | changed
+
+
 def written(found: dict[str, Any]) -> str:
     """A line for each resource, kind, type and object."""
     parts = [f'"release": {json.dumps(found["release"])}']
-    for part in ("resources", "kinds", "types", "objects"):
+    for part in (one for one in ("resources", "kinds", "types", "objects") if one in found):
         rows = (f"{json.dumps(name)}: {json.dumps(one, sort_keys=True)}" for name, one in found[part].items())
         parts.append(f'"{part}": {{\n' + ",\n".join(rows) + "\n}")
-    return "{\n" + ",\n".join(parts) + "\n}\n"
+    return "{\n" + ",\n".join(parts) + "\n}"
 
 
 if __name__ == "__main__":
     with opened() as real:
-        (ROOT / "harness" / "console" / "schemas.json").write_text(written(schemas(real)), encoding="utf-8")
+        last, patches = schemas(real), []
+    (ROOT / "harness" / "console" / "schemas.json").write_text(written(last) + "\n", encoding="utf-8")
+    for release in OLDER:
+        with opened(release) as real:
+            before, last = last, schemas(real, last)
+        patches.append(f'"{release}": {written(difference(before, last))}')
+    text = "{\n" + ",\n".join(patches) + "\n}\n"
+    (ROOT / "harness" / "console" / "older_schemas.json").write_text(text, encoding="utf-8")

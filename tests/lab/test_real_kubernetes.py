@@ -13,14 +13,18 @@ import urllib.error
 import urllib.request
 from base64 import b64decode
 from collections.abc import Callable, Iterator
+from dataclasses import replace
 from pathlib import Path
 from typing import Any, NamedTuple
 
 import pytest
 import real_kubernetes
 import yaml
-from support_lab import opened
+from support_lab import SPEC, opened
 
+from fake_kube import resources
+from harness.cluster.spec import ClusterSpec
+from harness.console import schemas
 from harness.console.quick import jsonpath
 
 KINDS = {"merge": "merge-patch+json", "strategic": "strategic-merge-patch+json", "pointers": "json-patch+json"}
@@ -344,10 +348,14 @@ def _client(kubeconfig: Path) -> Ask:
     return ask
 
 
+def _of(release: str) -> ClusterSpec:
+    return replace(SPEC, versions=replace(SPEC.versions, kubernetes=tuple(map(int, release.split(".")))))
+
+
 @pytest.fixture(scope="module")
 def both(tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[Ask, Ask]]:
     """The real server, with the workload of the lab that the requests name, and the lab."""
-    with real_kubernetes.opened() as real, opened(tmp_path_factory.mktemp("lab")) as lab:
+    with real_kubernetes.opened() as real, opened(tmp_path_factory.mktemp("lab"), _of("1.34")) as lab:
         asks = _client(real.config), _client(lab.kubeconfig)
         assert asks[0](Asked("POST", DEPLOYMENTS, deployment("ovn-central")))[0] == 201
         yield asks
@@ -367,3 +375,63 @@ def test_a_lab_answers_as_kubernetes_does(both: tuple[Ask, Ask], group: str) -> 
         if (answers[0] != answers[1]) != (str(asked) in DIFFERENT):
             found[str(asked)] = answers
     assert found == {}, "(real, lab)"
+
+
+def _keeps(name: str, shows: str, **spec: Any) -> Asked:
+    body = deployment(name)
+    body["spec"]["template"]["spec"] |= spec
+    return Asked("POST", APPS, body, shows=f"{{.spec.template.spec.{shows}}}")
+
+
+BY_RELEASE = (
+    (Asked("GET", "/apis/batch/v1/cronjobs"), "1.23", "1.34"),
+    (Asked("GET", "/apis/autoscaling/v2/horizontalpodautoscalers"), "1.23", "1.34"),
+    (Asked("GET", "/apis/policy/v1beta1/podsecuritypolicies"), "1.20", "1.23"),
+    (Asked("GET", "/apis/admissionregistration.k8s.io/v1/validatingadmissionpolicies"), "1.30", "1.34"),
+    (Asked("GET", "/apis/networking.k8s.io/v1/servicecidrs"), "1.33", "1.34"),
+    (Asked("GET", "/apis/resource.k8s.io/v1/deviceclasses"), "1.34", "1.34"),
+    (
+        _keeps("a", "securityContext.appArmorProfile", securityContext={"appArmorProfile": {"type": "Unconfined"}}),
+        "1.30",
+        "1.34",
+    ),
+    (_keeps("b", "schedulingGates[0].name", schedulingGates=[{"name": "a"}]), "1.29", "1.34"),
+)
+"""A request, and the first and the last recorded release that has its kind, or keeps its field."""
+
+
+def _has(ask: Ask) -> dict[str, bool]:
+    answers = [(asked, ask(asked)) for asked, *_ in BY_RELEASE]
+    return {str(asked): code < 300 and bool(shown) is bool(asked.shows) for asked, (code, _, shown) in answers}
+
+
+def _should_have(release: str) -> dict[str, bool]:
+    return {str(asked): first <= release <= last for asked, first, last in BY_RELEASE}
+
+
+@pytest.mark.parametrize("release", real_kubernetes.OLDER)
+def test_kinds_and_fields_of_an_older_server(release: str) -> None:
+    if not (real_kubernetes.PLACE / "older" / release).exists():
+        pytest.skip(f"the API server of {release} is not here: ci/kubernetes.sh all")
+    with real_kubernetes.opened(release) as real:
+        assert _has(_client(real.config)) == _should_have(release)
+
+
+@pytest.mark.parametrize(
+    ("release", "recorded"),
+    [*((one, one) for one in ("1.34", *real_kubernetes.OLDER)), ("1.27", "1.29"), ("1.36", "1.34")],
+)
+def test_a_lab_has_the_kinds_and_fields_of_its_release(tmp_path: Path, release: str, recorded: str) -> None:
+    """Its own objects too: a client that reads one and writes it back must not be told of an unknown field."""
+    with opened(tmp_path, _of(release)) as lab:
+        assert _has(_client(lab.kubeconfig)) == _should_have(recorded)
+        objects, unknown = lab.server.objects, set()
+
+        def read() -> None:
+            objects.refresh()
+            for resource in resources.RESOURCES:
+                for item in objects.listed(resource, ""):
+                    schemas.read(objects.release, resource, item, unknown=unknown.add)
+
+        lab.server.do(read)
+        assert unknown == set()
