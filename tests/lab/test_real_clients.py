@@ -7,6 +7,7 @@ import os
 import pty
 import select
 import subprocess
+import sys
 import termios
 import time
 from collections.abc import Iterator
@@ -15,7 +16,7 @@ from pathlib import Path
 import pytest
 import real_kubernetes
 from real_kubernetes import PLACE
-from support_lab import Lab, opened
+from support_lab import SPEC, Lab, opened
 
 BOX = {"name": "a", "image": "a:1", "env": [{"name": "A", "value": "1"}]}
 WEB = {
@@ -53,6 +54,38 @@ CLIENTS = {
     "Helm 3": ("clients/oldest/bin/helm", HELM),
     "Helm 4": ("clients/newest/bin/helm", HELM),
 }
+OPERATOR = """
+import kopf
+
+@kopf.on.create("configmaps", labels={"kopf": "yes"})
+def made(patch, body, **_):
+    patch.metadata.labels["seen"] = "yes"
+    kopf.info(body, reason="Seen", message="seen")
+
+@kopf.on.update("configmaps", labels={"kopf": "yes"}, field="data")
+def changed(new, patch, **_):
+    patch.metadata.labels["now"] = new["a"]
+
+@kopf.on.delete("configmaps", labels={"kopf": "yes"})
+def going(**_):
+    pass
+"""
+CENTRAL = "-n kube-system get deploy ovn-central -o jsonpath={.spec.template.spec.containers[0].env}"
+CONTROLLERS = {
+    "kopf": {
+        "create": ("create cm a; kubectl label cm a kopf=yes", "get cm a --show-labels", "seen=yes"),
+        "finalizer": ("version", "get cm a -o jsonpath={.metadata.finalizers}", "KopfFinalizerMarker"),
+        "event": ("version", "get events --field-selector reason=Seen", "configmap/a"),
+        "update": ("""patch cm a -p '{"data": {"a": "2"}}'""", "get cm a --show-labels", "now=2"),
+        "delete": ("delete cm a --wait=false", "get cm a", "NotFound"),
+    },
+    "client-go": {
+        "informers": ("version", "", "caches are filled"),
+        "exec": (f"label node {SPEC.node_names()[2]} kube-ovn/role-", "", "started removal"),
+        "patch": ("version", CENTRAL, f'"{",".join(SPEC.addresses()[:2])}"'),
+    },
+}
+"""What kubectl does, what it asks then, and what its answer or the controller's log comes to have."""
 pytestmark = real_kubernetes.needed
 
 
@@ -83,6 +116,33 @@ def test_what_a_client_does(lab: Lab, tmp_path: Path, client: str) -> None:
     print(f"\n| {client} | " + " | ".join(f"{what}: {'no' if what in failed else 'yes'}" for what in lines) + " |")
     assert failed == {}
     assert list(lab.server.unknown) == []
+
+
+@pytest.mark.parametrize("client", CONTROLLERS)
+def test_what_a_controller_does(tmp_path: Path, client: str) -> None:
+    """The one in Go is ``controllers/members.go``."""
+    (tmp_path / "handlers.py").write_text(OPERATOR)
+    words = [sys.executable, "-m", "kopf", "run", "-A", "--standalone", "handlers.py"]
+    words = words if client == "kopf" else [PLACE / "clients/go/members"]
+    if not Path(words[0]).exists():
+        pytest.skip("the controller is not built: ci/kubernetes.sh all, which needs go")
+    log, kubectl, failed = tmp_path / "log", PLACE / "bin/kubectl", {}
+    with opened(tmp_path, speed=5.0) as lab, log.open("wb") as out:
+        given = {"KUBECONFIG": str(lab.kubeconfig), "HOME": str(tmp_path), "USER": "anna"}
+        with subprocess.Popen(words, stdout=out, stderr=out, cwd=tmp_path, env=given) as controller:
+            try:
+                for what, (does, asks, says) in CONTROLLERS[client].items():
+                    lab.type(f"PATH={kubectl.parent}:$PATH; kubectl {does}")
+                    until, seen = time.monotonic() + real_kubernetes.SLOW / (1 + 9 * len(failed)), ""
+                    while says not in seen and time.monotonic() < until:
+                        seen = lab.type(f"{kubectl} {asks} 2>&1" if asks else f"sleep 1; cat {log}").stdout
+                    failed |= {} if says in seen else {what: seen}
+            finally:
+                controller.kill()
+        unknown = list(lab.server.unknown)
+    cells = (f"{what}: {'no' if what in failed else 'yes'}" for what in CONTROLLERS[client])
+    print(f"\n| {client} | {' | '.join(cells)} |")
+    assert (failed, unknown) == ({}, []), log.read_text()
 
 
 def test_k9s_shows_the_pods(lab: Lab, tmp_path: Path) -> None:
