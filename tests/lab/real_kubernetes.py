@@ -106,6 +106,7 @@ def opened(older: str = "") -> Iterator[Server]:
                 home,
                 "kube-apiserver",
                 *("--bind-address", HOST, "--secure-port", port, "--etcd-servers", client),
+                *("--advertise-address", HOST, "--endpoint-reconciler-type", "none"),  # else it needs a default route
                 *("--tls-cert-file", certificate, "--tls-private-key-file", key, "--token-auth-file", tokens),
                 *("--service-account-issuer", f"https://{HOST}", "--service-account-key-file", key),
                 *("--service-account-signing-key-file", key, "--service-cluster-ip-range", "10.96.0.0/16"),
