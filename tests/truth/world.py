@@ -168,8 +168,9 @@ class World:
             (sim_client, "INTERVAL", 8.0),
             (sim_client, "RETRY", 4.0),
             (sim_northd, "PERIOD", 4.0),
+            (kube_executor, "POLL", 6.0),
         ):
-            patch.setattr(module, name, seconds)  # a client that writes seldom will do here, and costs less
+            patch.setattr(module, name, seconds)  # seldom writes and looks will do here, and cost less
         self.lab = Lab(spec, Tape(seed=seed))
         self.folder = folder
         self.runs: tuple[Any, ...] = ()
