@@ -94,7 +94,7 @@ def recover(view: ClusterView, gone: tuple[str, ...], copy: str, look: Look) -> 
         if (refused := _waiting_for_a_lone_leader(view, database)) is not None:
             return refused
     if len(led) == len(DATABASES):
-        return _finish(view, gone, further)
+        return _finish(view, gone, further, copy)
     unknown = [name for name in gone if not is_ip(name) and view.node(name) is None]
     if unknown:
         known = ", ".join(node.name for node in places(view))
@@ -455,7 +455,7 @@ def _notes(view: ClusterView, lost: list[Loss], chosen: Node) -> tuple[str, ...]
     return tuple(notes)
 
 
-def _finish(view: ClusterView, gone: tuple[str, ...], further: Further) -> Plan:
+def _finish(view: ClusterView, gone: tuple[str, ...], further: Further, copy: str) -> Plan:
     """What is left of a recovery that was cut off when its databases had leaders again: nobody who is gone is in
     NODE_IPS, and whoever else it lists comes in. The copies that go ``further`` are given up, as the operator said.
     Raises :class:`NothingToDo` if that is so."""
@@ -463,7 +463,10 @@ def _finish(view: ClusterView, gone: tuple[str, ...], further: Further) -> Plan:
     listed = lookup.node_ips(view)
     lost = {node.address if (node := view.node(name)) is not None else name for name in gone}
     after = tuple(host for host in listed if host not in lost or any(host in hosts for hosts in members))
-    given_up = dict.fromkeys(copy.node for copies in further.values() for copy in copies)
+    given_up = [one.node for copies in further.values() for one in copies]
+    is_halfway = not health.all_member_hosts(view) <= {*after}  # no recovery leaves that: the lists are a change's
+    if is_halfway and (named := view.node(copy)) and not _of_other_clusters(view, named, further):
+        given_up += [node.name for node in view.nodes if _of_other_clusters(view, node, further)]
     waiting = [host for host in after if any(host not in hosts for hosts in members) or view.name_at(host) in given_up]
     nodes = [node for host in waiting if (node := view.node_at(host)) is not None and node.ready]
     first = view.node_at(after[0]) if after else None
@@ -472,15 +475,19 @@ def _finish(view: ClusterView, gone: tuple[str, ...], further: Further) -> Plan:
     converted += [
         steps.SetAside(db, node.name, node.address, view.directory, True) for node in outside for db in further
     ]
-    if further and first is not None and (listed == after or len(nodes) < len(waiting)):
+    if given_up and first is not None and (listed == after or len(nodes) < len(waiting) or is_halfway):
         typed = [*converted, *_joined(view, after, nodes), steps.ResetAgents(), *_writers(view, listed)]
         order = "the copies that are given up are set aside, and their servers join again; nothing else is changed"
         notes = _given_up(converted, further)
         return Plan("guarded", "recover", None, lookup.target(first), tuple(typed), order, notes)
-    typed = [*converted, *_readdressed(view, listed, after, first), *_joined(view, after, nodes)]
+    typed = [*converted, *(steps.Unlabel(n.name, view.label[0]) for n in view.labelled() if n.address not in after)]
+    if listed != after and first is not None:
+        typed += [steps.SetEnv("Deployment", CENTRAL, "NODE_IPS", after), steps.Scale(CENTRAL, len(after))]
+        typed += [steps.RolloutStatus("Deployment", CENTRAL), steps.AwaitVoter(first.name, first.address)]
+    typed += _joined(view, after, nodes)
     given = [workload.env for workload in lookup.clients(view)] + [pod.env for pod in restartable_pods(view)]
     outdated = any(split_list(env["OVN_DB_IPS"]) != after for env in given if "OVN_DB_IPS" in env)
-    if first is None or len(nodes) < len(waiting) or not (typed or outdated):
+    if first is None or len(nodes) < len(waiting) or is_halfway or not (typed or outdated):
         raise NothingToDo("nb and sb have a leader each: no majority is lost", todo="ovnswap status")
     typed += [steps.ResetAgents(), *tell_clients(view, after)]
     order = (
@@ -489,17 +496,6 @@ def _finish(view: ClusterView, gone: tuple[str, ...], further: Further) -> Plan:
     checks = tuple(tls.SWITCHED.found(view)) if nodes else ()
     notes = _given_up(converted, further)
     return Plan("guarded", "recover", None, lookup.target(first), tuple(typed), order, notes, checks)
-
-
-def _readdressed(view: ClusterView, listed: tuple[str, ...], after: tuple[str, ...], first: Node | None) -> list[Step]:
-    """Without those who are gone: their labels and their addresses."""
-    typed: list[Step] = [
-        steps.Unlabel(node.name, view.label[0]) for node in view.labelled() if node.address not in after
-    ]
-    if listed != after and first is not None:
-        typed += [steps.SetEnv("Deployment", CENTRAL, "NODE_IPS", after), steps.Scale(CENTRAL, len(after))]
-        typed += [steps.RolloutStatus("Deployment", CENTRAL), steps.AwaitVoter(first.name, first.address)]
-    return typed
 
 
 def _converted(view: ClusterView, nodes: list[Node], further: Further) -> list[Step]:
