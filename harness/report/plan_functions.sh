@@ -510,6 +510,36 @@ do [ ! -e \$f ] || mv \$f \$f.aside-\$(date +%s); done; \
 else echo wrong node; fi"
 )
 
+# would_found IP nb|sb: without a file the first node of NODE_IPS founds a
+# second cluster, or finds none, unless other servers of that list lead
+would_found() (
+  rows=$(pods) || no_list "$rows"
+  new=$(ips) && [ -n "$new" ] || no_list 'error: kubectl does not show NODE_IPS'
+  own=$(echo "$rows" | awk -F'|' -v ip="$1" '$3 == ip && $7 == "" { print $8 }')
+  for db in nb "$2"; do
+    boss=$(ask "$db" | read_raft leader)
+    [ -n "$boss" ] || no_list "$db has no leader"
+    at=$(echo "$rows" | awk -F'|' -v n="$boss" '$2 == n { print $3; exit }')
+    for list in $new $own; do
+      case $list, in "$1",*) ;; *) continue ;; esac
+      case ${list#"$1"}, in *",$at,"*) continue ;; esac
+      give_away "$db" "$boss"
+      no_list "$boss leads $db, and $1 does not look for a leader there"
+    done
+  done
+)
+# set_aside nb|sb NODE IP: in its pod, or by somebody who can log in there
+set_aside() (
+  until_so 60 'another leader' would_found "$3" "$1" || exit
+  move="for f in ovn$1_db.db ovn$1_db.hdr; \
+do [ ! -e \$f ] || mv \$f \$f.aside-\$(date +%s); done"
+  pod=$(still_ready "$2") || fail "$pod"
+  [ -n "$pod" ] &&
+    k exec "$pod" -c ovn-central -- sh -c "cd /etc/ovn && $move" && exit 0
+  person "On $2, type:  if [ \"\$(ip addr show to $3)\" ]; \
+then cd $directory && $move; else echo wrong node; fi"
+)
+
 # Who connects to ovn-central: pods on live nodes that are not Ready, or that
 # have old addresses (with `old`: only these)
 stale() (

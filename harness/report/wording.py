@@ -66,7 +66,8 @@ def lowest_line(rows: tuple[StepForecast, ...]) -> str:
 
 def typed_on(step: Step, command: str = "") -> str:
     """The node on which the step's ``command`` is typed; "" where kubectl is."""
-    return str(getattr(step, "node", "")) if step.on_node and not command.startswith("kubectl ") else ""
+    is_here = command.startswith(("kubectl ", "pod=$(kubectl "))
+    return str(getattr(step, "node", "")) if step.on_node and not is_here else ""
 
 
 def condition(step: Step) -> str:

@@ -6,10 +6,10 @@ Each does what its command does and no more. Most are supported by labs only.
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import ClassVar, cast
 
-from harness.cluster import CENTRAL, ClusterView, Database, ServerEntry
+from harness.cluster import CENTRAL, ClusterView, Database, Fact, ServerEntry
 from harness.cluster.addresses import join_list
 from harness.cluster.forecast import Forecast, Impact
 from harness.cluster.quorum import majority
@@ -17,6 +17,7 @@ from harness.errors import StepFailed
 from harness.executor import Capability, Executor, NodeCommands, Reply, WaitTimeout
 from harness.steps import lines
 from harness.steps.base import Phase, Step
+from harness.steps.foreseen import with_central
 from harness.util.shell import clean, word
 
 GONE = 120.0
@@ -75,7 +76,14 @@ class DeletePod(Step):
     done = "the ovn-central pod on {0.node} is gone"
 
     def commands(self, view: ClusterView) -> tuple[str, ...]:
-        return (f"kubectl delete pod -n {word(view.namespace)} {word(lines.pod_on(view, self.node))}",)
+        delete = f"kubectl delete pod -n {word(view.namespace)} {word(lines.pod_on(view, self.node))}"
+        return (delete + "  # until none is left there" * (self.after(view) is not view),)
+
+    def after(self, view: ClusterView) -> ClusterView:
+        if view.node(self.node) in view.labelled() or not view.knows(Fact.LABELLED):
+            return view
+        pods = view.pods_of(CENTRAL)
+        return with_central(view, (replace(p, node=None, ready=False) if p.node == self.node else p for p in pods))
 
     def act(self, executor: Executor, view: ClusterView) -> Reply | None:
         pod = view.central_pod(self.node)

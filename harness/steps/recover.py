@@ -164,7 +164,7 @@ class SetOldAside(SetAside):
     """The same for a member of the cluster that is lost, while ovn-central is stopped there: with its old file it would
     look for members that are gone."""
 
-    done = "neither {0.database.file} nor {0.database.header} is in {0.directory} on {0.node}"
+    call = ""
 
     def satisfied(self, view: ClusterView) -> bool:
         return health.is_voter(view, self.database, self.address)

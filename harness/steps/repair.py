@@ -33,7 +33,7 @@ from harness.steps import lines
 from harness.steps.base import Phase, Problem, Step, later
 from harness.steps.by_hand import await_gone
 from harness.steps.leadership import hand_over, leader_hosts, needed
-from harness.util.shell import word
+from harness.util.shell import clean, word
 
 COMES_BACK = 60.0
 """Cluster seconds that servers which do not answer get to start by themselves: a kubelet restarts them at once."""
@@ -65,13 +65,14 @@ def stale_entries(view: ClusterView, database: Database, host: str) -> tuple[Ser
     return tuple(entry for entry in entries if well is None or entry.sid4 != well.server_id[:4])
 
 
-def would_found(view: ClusterView, host: str) -> bool:
-    """Whether the start script at ``host`` would found a cluster in place of a missing file. It does so on the first
-    node of NODE_IPS, unless another server of that list leads nb; in the middle of a change the list lacks a member."""
+def asked_by(view: ClusterView, host: str) -> frozenset[str] | None:
+    """The hosts that have to lead while a file is missing at ``host``; None if any may. On the first node of NODE_IPS
+    the start script founds a cluster unless another server of that list leads nb, and joins sb only through such a
+    leader. In the middle of a change the list lacks a member."""
     pods = (pod for pod in view.pods_of(CENTRAL) if pod.address == host and pod.active)
     lists = [view.node_ips, *(split_list(pod.env.get("NODE_IPS", "")) for pod in pods)]
-    leader = leader_hosts(view).get(Database.NB)
-    return any(hosts[:1] == (host,) and leader not in hosts[1:] for hosts in lists)
+    asked = [frozenset(hosts[1:]) for hosts in lists if hosts[:1] == (host,)]
+    return frozenset.intersection(*asked) if asked else None
 
 
 def others_in_order(view: ClusterView, database: Database, host: str, anew: tuple[str, ...] = ()) -> Problem | None:
@@ -241,17 +242,30 @@ class SetAside(Step):
     done = "neither {0.database.file} nor {0.database.header} is in {0.directory} on {0.node}"
     on_node = True
     phase = Phase.KICK
+    call = "set_aside {0.database} {0.node} {0.address}"
 
     @property
     def names(self) -> tuple[str, str]:
         return self.database.file, self.database.header
 
+    @property
+    def _sought(self) -> tuple[Database, ...]:
+        """The databases whose leaders the start script has to find."""
+        return tuple(dict.fromkeys((Database.NB, self.database)))
+
     def commands(self, view: ClusterView) -> tuple[str, ...]:
+        asked, typed = asked_by(view, self.address), []
+        for db in self._sought if asked else ():
+            outside = health.live_hosts(view, db).difference(asked or ())
+            if pods := [pod.name for pod in view.pods_of(CENTRAL) if pod.ready and pod.address in outside]:
+                until = f"{db}'s leader is at {' or '.join(sorted(asked or ()))}, or {self.node} can't join again"
+                typed += [lines.hand_over(view, pod, db) for pod in pods]
+                typed.append(f"{lines.by_plugin(view, db, 'status')}  # until {clean(until)}")
         pod = view.central_pod(self.node)
         if pod is not None and pod.phase == "Running" and pod.ready:
-            return (lines.in_pod(view, pod.name, f"sh -c '{lines.set_aside('/etc/ovn', self.database)}'"),)
+            return *typed, lines.in_pod(view, pod.name, f"sh -c '{lines.set_aside('/etc/ovn', self.database)}'")
         directory = word(self.directory) if view.knows(Fact.DIRECTORY) else lines.placeholder("DIRECTORY")
-        return (lines.on_node(self.node, self.address, lines.set_aside(directory, self.database)),)
+        return *typed, lines.on_node(self.node, self.address, lines.set_aside(directory, self.database))
 
     def satisfied(self, view: ClusterView) -> bool:
         return runs_well(view, self.database, self.address) is not None
@@ -274,16 +288,17 @@ class SetAside(Step):
     def act(self, executor: Executor, view: ClusterView) -> Reply | None:
         if not self.given_up:
             refuse_last_copy(executor, view, self.node, (self.database,))
-        if would_found(view, self.address):
-            pair = view.leader(Database.NB)
-            hand_over(executor, pair[0] if pair is not None else None)
-            if would_found(executor.view(), self.address):
-                raise StepFailed(
-                    f"{self.node} is the first of its NODE_IPS, and no other server of that list leads nb",
-                    why="without its file it would found a second cluster, and clients would write there",
-                    todo="run the same command again: it asks nb's leader to hand over once more",
-                )
-        return self.accepted(executor.set_aside(self.node, self.names), self.commands(view)[0])
+        asked = asked_by(view, self.address)
+        for db in self._sought * 2 if asked is not None else ():  # a server that hands over may get the other one
+            if (pair := executor.view().leader(db)) is not None and host_of(pair[1].address) not in (asked or ()):
+                hand_over(executor, pair[0])
+        if asked is not None and not asked.issuperset(map(leader_hosts(executor.view()).get, self._sought)):
+            raise StepFailed(
+                f"{self.node} is the first of its NODE_IPS, and a leader is no other server of that list",
+                why="without its file it would found a second cluster, to which clients write, or find none",
+                todo="run the same command again: it asks the leaders to hand over once more",
+            )
+        return self.accepted(executor.set_aside(self.node, self.names), self.commands(view)[-1])
 
 
 @dataclass(frozen=True)

@@ -11,6 +11,9 @@ from dataclasses import replace
 
 import pytest
 from support_door import through_the_door
+from truth.lab import Lab
+from truth.terminal import Terminal
+from truth.typist import Typist
 
 from harness import executors
 from harness.cluster import CENTRAL, Database, health
@@ -19,7 +22,9 @@ from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput, NothingToDo, Refused
 from harness.procedures.wanted import Wanted, make
 from harness.procedures.ways_out import diagnose
+from harness.report.script import calls, functions, settings
 from harness.runner.runner import run
+from harness.steps import SetAside
 from harness.tape import Tape
 
 A, B, C = (f"kube-ovn-control-plane{number}" for number in ("", 2, 3))
@@ -167,27 +172,55 @@ def test_a_copy_that_nobody_has_read_is_not_deleted_by_typed_commands():
         assert all("$f.aside-" in line and "rm " not in line for line in typed)
 
 
-def test_the_first_node_founds_no_cluster_again_while_a_removal_is_half_way():
+def second_cluster_in_a_removal(*, writes):
     """The old node leads nb and is not in the first node's NODE_IPS any more, so its start script does not ask it."""
-    with closing(executors.create("sim", ClusterSpec(members=3), tape=Tape())) as lab:
+    lab = Lab(ClusterSpec(members=3), Tape())
 
-        def cut(_progress):
-            pod = lab.view().central_pod(A)
-            if pod is not None and pod.ready and "172.18.0.5" not in pod.env["NODE_IPS"]:
-                raise InterruptedError
+    def cut(_progress):
+        pod = lab.view().central_pod(A)
+        if pod is not None and pod.ready and "172.18.0.5" not in pod.env["NODE_IPS"]:
+            raise InterruptedError
 
-        with suppress(InterruptedError):
-            run(lab, make(Wanted("guarded", "remove", C), lab.view(), lab.files), watch=cut)
-        lab.sleep(30)
-        for _ in range(20):  # chance decides each election
-            if (leader := lab.view().leader(NB)[0]) != C:
-                hurt(lab, 20, (FaultKind.PAUSE, leader))
-                hurt(lab, 20, (FaultKind.RESUME, leader))
-        assert lab.view().leader(NB)[0] == C
-        cluster = lab.view().cluster_id(NB)
+    with suppress(InterruptedError):
+        run(lab, make(Wanted("guarded", "remove", C), lab.view(), lab.files), watch=cut)
+    lab.sleep(30)
+    for _ in range(20):  # chance decides each election
+        if (leader := lab.view().leader(NB)[0]) != C:
+            hurt(lab, 20, (FaultKind.PAUSE, leader))
+            hurt(lab, 20, (FaultKind.RESUME, leader))
+    assert lab.view().leader(NB)[0] == C
+    cluster = lab.view().cluster_id(NB)
+    if writes:
         lab.client().start()
-        hurt(lab, 300, (FaultKind.WIPE, A), (FaultKind.CRASH, A))
-        assert dict(lab.view().statuses(NB))[A].cluster_id != cluster
-        run(lab, make(Wanted("guarded", "recover", C), lab.view(), lab.files))
-        assert {status.cluster_id for _, status in lab.view().statuses(NB)} == {cluster}
-        assert health.live_hosts(lab.view(), NB) == {"172.18.0.3", "172.18.0.4", "172.18.0.5"}
+    hurt(lab, 300, (FaultKind.WIPE, A), (FaultKind.CRASH, A))
+    assert dict(lab.view().statuses(NB))[A].cluster_id != cluster
+    return lab, cluster
+
+
+@pytest.mark.parametrize(
+    ("how", "verb", "node", "writes"),
+    [
+        ("apply", "recover", C, True),
+        ("apply", "recover", C, False),
+        ("script", "repair", A, False),
+        ("typed", "repair", A, False),
+    ],
+)
+def test_the_first_node_founds_no_cluster_again_while_a_removal_is_half_way(how, verb, node, writes, tmp_path):
+    lab, cluster = second_cluster_in_a_removal(writes=writes)
+    view = lab.view()
+    plan = make(Wanted("guarded", verb, node), view, lab.files)
+    assert not plan.refusals
+    if how == "apply":
+        run(lab, plan)
+    elif how == "script":
+        at = next(number for number, step in enumerate(plan.steps) if isinstance(step, SetAside))
+        run(lab, replace(plan, steps=plan.steps[:at]))
+        typed = calls(plan.steps, view)[at : at + 2]
+        with Terminal(lab, tmp_path) as terminal:
+            assert terminal.run(["sh", "-c", "\n".join([functions(typed), *settings(plan.steps, view), *typed])]) == 0
+        run(lab, replace(plan, steps=plan.steps[at + 2 :]))
+    else:
+        Typist(lab, plan, view).work()
+    assert {status.cluster_id for _, status in lab.view().statuses(NB)} == {cluster}
+    assert health.live_hosts(lab.view(), NB) == {"172.18.0.3", "172.18.0.4", "172.18.0.5"}

@@ -17,6 +17,7 @@ from harness.cluster.quorum import majority
 from harness.procedures.plan import Plan
 from harness.report.typed import CommandLine, typed_steps
 from harness.steps import AwaitInOrder, Remove, RollNextPod, Step
+from harness.steps.leadership import leader_hosts
 
 from .kubectl import OK, Answer, Inside, Kubectl, Unknown
 from .lab import Lab
@@ -51,19 +52,13 @@ class Watch:
 
     def _short(self, database: Database) -> str:
         """What is missing for a majority, by the newest configuration that a server has; "" if there is one."""
-        servers = [one for one in self.lab.machines.servers(database) if one[1].status() is not None]
-        if not servers:
+        told = [(status, one.paused) for _, one in self.lab.machines.servers(database) if (status := one.status())]
+        if not told:
             return "no server runs"
-        _, best = max(servers, key=lambda one: _standing(one[1]))
-        entries = best.status().servers  # type: ignore[union-attr]
-        up = {server.status().sid[:4] for _, server in servers if not server.paused}  # type: ignore[union-attr]
+        best, _ = max(told, key=lambda one: (one[0].status == "cluster member", one[0].term, one[0].log_end))
+        entries, up = best.servers, {status.sid[:4] for status, paused in told if not paused}
         alive = sum(entry[1] in up or host_of(entry[2]) in self.dying for entry in entries)
         return f"{alive} of {len(entries)} members run" if entries and alive < majority(len(entries)) else ""
-
-
-def _standing(server: object) -> tuple[bool, int, int]:
-    status = server.status()  # type: ignore[attr-defined]
-    return status.status == "cluster member", status.term, status.log_end
 
 
 @dataclass
@@ -239,7 +234,10 @@ class Typist:
             return  # it has not
         if re.search(r"one pod is replaced", words):
             self._look(lambda: None if self._replaced(before) else "no pod is replaced", PATIENCE, words)
-        elif re.search(r"no \S+$|none is left", words):
+        elif leads := re.match(r"(nb|sb)'s leader is at (.*?),", words):
+            at = lambda: leader_hosts(self._lab.view()).get(Database(leads[1])) in leads[2].split()  # noqa: E731
+            self._look(lambda: None if at() else "another server leads", PATIENCE, words)
+        elif re.search(r"no \S+$|none is left|lists none", words):
             self._lab.sleep(LOOKS)
         elif re.search(r"in order|caught-up voter|Ready", words):
             about = re.search(r"(?:server at |^)([0-9.]+) ", words)
