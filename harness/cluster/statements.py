@@ -265,10 +265,11 @@ def answers_leader(leader: MemberStatus, entry: ServerEntry) -> bool:
     raft_send_heartbeats() of ovsdb/raft.c). A server is silent if it has missed two that others have answered, or any
     three. Before OVS 2.15 the status has no times, so the connection and the position of the server's log are used.
     """
-    if entry.nickname not in {item.nickname for item in leader.connections if item.connected}:
+    linked = {item.nickname for item in leader.connections if item.connected}
+    if linked.isdisjoint((entry.nickname, "0000")):  # a connection that was made before joining keeps no name
         return False
     if leader.disconnections is None:
-        return leader.log_end - 1 - (entry.match_index or 0) <= health.LAG
+        return entry.nickname in linked and leader.log_end - 1 - (entry.match_index or 0) <= health.LAG
     heard = [other.last_msg_ms for other in leader.servers if other.last_msg_ms is not None]
     if entry.last_msg_ms is None:
         return False
