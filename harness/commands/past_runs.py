@@ -70,7 +70,9 @@ def change_on(executor: KubernetesExecutor, view: ClusterView) -> Change | None:
         more = f"or, if it has ended there without a word:  {BY_SCRIPT} {step}"
         return Change(describe(record), f"look at the terminal in which {BY_SCRIPT} runs", (more,), live=True)
     try:
-        goes_on = not make(Wanted.of(record), view, executor.files).refusals
+        plan = make(Wanted.of(record), view, executor.files)
+        waited = (step for step in plan.steps if step.read_only and f" for {step.title}: " in record.said)
+        goes_on = not plan.refusals and not any(step.pending(view) for step in waited)
     except NothingToDo:  # somebody has finished it by hand meanwhile
         return None
     except OvnswapError:

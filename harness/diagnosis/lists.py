@@ -45,8 +45,9 @@ def changes(view: ClusterView) -> Iterator[tuple[Step, frozenset[str]]]:
             yield Label(node.name, key, value), frozenset({node.address})
         elif is_placed and not is_member and not unsure and not placement.is_reserved(key):
             yield Unlabel(node.name, key), frozenset({node.address})
-        if podless and not is_member and not unsure and pod is not None and pod.active and not pod.ready:
-            yield DeletePod(node.name, node.address), podless  # another one takes its place, on a member's node
+        is_stray = (podless and not unsure) or (members and not is_placed)
+        if is_stray and not is_member and pod is not None and pod.active and not pod.ready:
+            yield DeletePod(node.name, node.address), podless | {node.address}  # another one takes its place
     if central.replicas < len(hosts) or (central.replicas > len(hosts) and not unsure):
         yield Scale(CENTRAL, len(hosts)), podless
     # Last, as it restarts pods: Kubernetes waits with that until the others are there.
@@ -57,13 +58,24 @@ def changes(view: ClusterView) -> Iterator[tuple[Step, frozenset[str]]]:
     # A pod ends at once if its NODE_IPS lacks its own address, and no rollout replaces it while no pod is Ready.
     given_to = {pod.address: split_list(pod.env.get("NODE_IPS", "")) for pod in view.pods_of(CENTRAL) if pod.active}
     stuck = frozenset(host for host in hosts if given_to.get(host) and host not in given_to[host])
-    few = all(len(health.running_hosts(view, database)) < majority(len(hosts)) for database in DATABASES)
-    if stuck and few and all(view.leader(database) is None for database in DATABASES):
+    down = [view.leader(db) is None and len(health.running_hosts(view, db)) < majority(len(hosts)) for db in DATABASES]
+    if stuck and (all(down) or (any(down) and not differ and not any(pod.ready for pod in view.pods_of(CENTRAL)))):
         yield from ((StopCentral((), ()), stuck), (Scale(CENTRAL, len(hosts)), stuck))
     for client in view.workloads if view.knows(Fact.CLIENTS) else ():
         given = split_list(client.env.get("OVN_DB_IPS", ""))
         if given and (differ := hosts.symmetric_difference(given)) and not unsure:
             yield SetEnv(client.kind, client.name, "OVN_DB_IPS", wanted(view)), differ
+
+
+def may_double(view: ClusterView) -> list[str]:
+    """The nodes of silent members, if a rollout that nobody steers could cost the majority: a member that has lost its
+    file comes back with a second id, and Kubernetes restarts the next one as if the dead id did not count."""
+    for database in DATABASES:
+        hosts, running = health.member_hosts(view, database), health.running_hosts(view, database)
+        silent = [node.name for node in view.nodes if node.ready and node.address in {*hosts} - running]
+        if silent and len(running) + len(silent) <= majority(len(hosts) + len(silent)):
+            return silent
+    return []
 
 
 def is_held(view: ClusterView) -> bool:

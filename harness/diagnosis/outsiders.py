@@ -142,7 +142,8 @@ def _strangers(view: ClusterView) -> tuple[Node, ...]:
     hosts = health.all_member_hosts(view)
     joining = {joiner.host for database in DATABASES for joiner in joiners(view, database)}
     bound = {pod.node for pod in view.pods_of(CENTRAL) if pod.active and not pod.ready and pod.node is not None}
-    return tuple(node for node in view.nodes if node.name in bound and node.address not in hosts | joining)
+    found = [node for node in view.nodes if node.name in bound and node.address not in hosts | joining]
+    return tuple([node for node in found if node in view.labelled()] or found)  # a node that has moved keeps its label
 
 
 def find(view: ClusterView) -> tuple[tuple[Node, Pod], ...]:

@@ -108,9 +108,9 @@ def awaited(view: ClusterView, database: Database, host: str) -> str:
         entries = leader[1].entry_at(host) if leader is not None else ()
         heard = min((entry.last_msg_ms for entry in entries if entry.last_msg_ms is not None), default=SILENT_MS)
         pod = view.central_pod(node.name) if node is not None else None
-        if heard < SILENT_MS and not (
-            pod is not None and pod.reason.startswith("CrashLoopBackOff") and pod.restarts > 2
-        ):
+        if heard < SILENT_MS and pod is not None and not pod.ready and pod.restarts > 2:
+            return ""  # it falls silent again and again
+        if heard < SILENT_MS:
             return "wait a minute, then look again: it has only just fallen silent"
         runs = pod is not None and pod.phase == "Running" and not pod.reason
         reach = f"see that {view.name_at(host)} and the others reach each other on port {database.raft_port}"

@@ -201,7 +201,7 @@ def _hosts(listed: Sequence[PodRow], rows: Sequence[NodeRow]) -> tuple[tuple[Nod
         if why:
             todo = "paste one listing, taken at one time"
             raise row.source.refused(why, why="ovn-central uses the node's address, once on each", todo=todo)
-    if listed and not first:
+    if listed and not (first or rows):
         raise BadInput("there is no ovn-central pod with an address", todo="wait until the pods run")
     ready = {row.node.name: row.node for row in rows}
     over = {str(row.pod.node): row for row in central if row.pod.node not in first and row.pod.address not in at}

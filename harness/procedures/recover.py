@@ -34,6 +34,7 @@ from harness.procedures import lookup
 from harness.procedures.guarded import restartable_pods, tell_clients
 from harness.procedures.no_copy import LOOKS, in_container, no_copy, not_seen
 from harness.procedures.plan import Plan
+from harness.procedures.repair import listing
 from harness.steps import Step
 from harness.steps.repair import stale_entries
 from harness.util.shell import word
@@ -275,22 +276,27 @@ def _runs(view: ClusterView, host: str) -> bool:
 
 def _started_again(view: ClusterView, found: list[Loss]) -> Plan:
     """Nothing is lost: a leader is elected as soon as the members run that are left. Where ovn-central is stopped, as a
-    recovery that was cut off leaves it, it starts as it was before: also with the labels and addresses of members that
-    are down."""
+    recovery that was cut off leaves it, or Kubernetes' lists keep members from running, it starts as the copies have
+    it: also with the labels and addresses of members that are down."""
     seen = [
         f"{loss.database}: {loss.left} of {len(loss.best.members)} members have their copies, {loss.needed} needed"
         for loss in found
     ]
     target = lookup.target(lookup.node(view, found[0].best.node))
-    if not _is_stopped(view):
+    hosts = dict.fromkeys([target.address, *(host for loss in found for _, host in loss.best.members)])
+    pods = (pod for pod in view.pods_of(CENTRAL) if pod.active and view.knows(Fact.NODE_IPS))
+    placed = {pod.address for pod in pods if pod.address in split_list(pod.env.get("NODE_IPS", ""))}
+    kept_out = not view.unknown and any(_runs(view, host) and host not in placed for host in hosts)
+    if not (_is_stopped(view) or (kept_out and len(found) == len(DATABASES))):
         why = "nothing is lost: a leader is elected as soon as they run and reach each other"
         checks = [Check("MAJORITY", REFUSED, one, why, "ovnswap status says what keeps them from it") for one in seen]
         return Plan("guarded", "recover", None, target, (), "", (), tuple(checks))
-    hosts = dict.fromkeys([target.address, *(host for loss in found for _, host in loss.best.members)])
     down = tuple(host for host in hosts if not _runs(view, host))
     missing = tuple(dict.fromkeys([*down, *(host for loss in found for _, host in loss.missing)]))
     members = [node for host in hosts if (node := view.node_at(host)) is not None]
-    typed: list[Step] = [steps.SetEnv("Deployment", CENTRAL, "NODE_IPS", tuple(hosts))]
+    typed: list[Step] = [] if _is_stopped(view) else [steps.StopCentral(tuple(db.value for db in DATABASES), ())]
+    typed += listing(view, tuple(hosts))
+    typed += [steps.Unlabel(node.name, view.label[0]) for node in view.labelled() if node.address not in hosts]
     typed += [steps.Label(node.name, *view.label) for node in members if node not in view.labelled()]
     typed += [steps.Scale(CENTRAL, len(hosts)), steps.AwaitInOrder(missing), *tell_clients(view, tuple(hosts))]
     gone = " and ".join(map(view.name_at, missing))
@@ -333,7 +339,7 @@ def _plan(
     typed.append(steps.StopCentral(names, gone, tuple(status.cluster_id or "" for _, _, status in founded)))
     out = [node for node in view.labelled() if node.address != chosen.address and (whole or node.address in dead)]
     typed += [steps.Unlabel(node.name, view.label[0]) for node in out]
-    typed.append(steps.SetEnv("Deployment", CENTRAL, "NODE_IPS", after))
+    typed += listing(view, after)
     for loss in lost:
         own = loss.on(chosen.name)
         if own is None or not loss.is_lost:
@@ -513,13 +519,14 @@ def _converted(view: ClusterView, nodes: list[Node], further: Further) -> list[S
     typed: list[Step] = []
     for number, node in enumerate(turns, start=1):
         old = told[node.name]
+        anew = [db for db in DATABASES if db in old or node.address not in health.member_hosts(view, db)]
         typed += [
             steps.Backup(db, node.name) for db, one in old.items() if one is not None and not health.is_joining(one)
         ]
         typed += [steps.RemoveStale(db, node.name, node.address) for db in old if stale_entries(view, db, node.address)]
-        typed += [steps.SetAside(db, node.name, node.address, view.directory, True) for db in old]
+        typed += [steps.SetAside(db, node.name, node.address, view.directory, db in old) for db in anew]
         later = tuple(other.address for other in turns[number:])
-        typed.append(steps.RestartPod(node.name, node.address, tuple(db.value for db in old), later))
+        typed.append(steps.RestartPod(node.name, node.address, tuple(db.value for db in anew), later))
     return typed
 
 

@@ -18,6 +18,7 @@ from harness.cluster.quorum import majority
 from harness.diagnosis import plan_checks
 from harness.diagnosis.base import Files
 from harness.diagnosis.conditions import outside, tls
+from harness.diagnosis.servers import pods_are_listed
 from harness.errors import BadInput, NothingToDo
 from harness.procedures import lookup
 from harness.procedures.plan import Plan
@@ -31,10 +32,12 @@ from harness.steps import (
     Label,
     RemoveStale,
     RestartPod,
+    ResumeRollout,
     Scale,
     ScaleMonitor,
     SetAside,
     SetEnv,
+    SetMinReadySeconds,
     SetOldAside,
     Step,
     StopCentral,
@@ -112,20 +115,24 @@ def repair(
 
 
 def kick_one_of_several(view: ClusterView, name: str, look: Look) -> Plan | None:
-    """The first half of a removal where several members' machines are down, so that no rollout can be steered: ``name``
-    is only kicked. None where it is not so."""
+    """The first half of a removal where several servers are dead, on machines that are down, so that no rollout can be
+    steered: ``name`` is only kicked. None where it is not so."""
     node, hosts = lookup.leaver(view, name), health.all_member_hosts(view)
     dead = {host for host in hosts if not ((at := view.node_at(host)) and at.ready)}
     dead -= {host for database in DATABASES for host in health.running_hosts(view, database)}
-    if not dead > {node.address}:
+    doubled = any(node.address in health.doubled_hosts(view, database) for database in DATABASES)
+    if node.address not in dead or (len(dead) == 1 and not doubled):
         return None
     files = look_around(view, look)
     down = tuple(sorted((dead | _out_of_order(view, files)) - {node.address}))
     names = " and ".join(map(view.name_at, sorted(dead - {node.address})))
     kicks = (RemoveStale(database, node.name, node.address, down) for database in DATABASES)
-    order = f"{names} is down, too: {node.name} is only kicked, and stays in Kubernetes' lists"
+    reason = f"{names} is down, too" if names else f"{node.name} has several servers"
+    order = f"{reason}: {node.name} is only kicked, and stays in Kubernetes' lists"
     todo = "afterwards ovnswap status names the plan that does the rest"
-    checks = [Check(MENDED, WARN, f"{names} stays out of order", "no rollout can be steered meanwhile", todo)]
+    checks = [
+        Check(MENDED, WARN, f"{names or node.name} stays out of order", "no rollout can be steered meanwhile", todo)
+    ]
     checks += _checks(view, node, ills(view, node), files, down)
     steps = (*map(Backup, DATABASES), *kicks)
     return Plan("guarded", "remove", lookup.target(node), None, steps, order, (), tuple(checks))
@@ -174,7 +181,7 @@ def _steps(
     yield from (RemoveStale(database, name, host, down) for database in members)
     if stalled:  # without a leader in sight, the first of NODE_IPS founds a cluster where it has no file
         hosts = (*(one for one in view.node_ips if one != host), host)
-        yield from (StopCentral((), ()), SetEnv("Deployment", CENTRAL, "NODE_IPS", hosts))
+        yield from (StopCentral((), ()), *listing(view, hosts))
     yield from ((SetOldAside if stalled else SetAside)(database, name, host, view.directory) for database in found.anew)
     is_placed = node in view.labelled()
     if halts or (not is_placed and {*found.anew} - {*members}):  # a server that was kicked needs no pod before
@@ -191,6 +198,12 @@ def _steps(
 def _label_is_own(view: ClusterView) -> bool:
     key = view.label[0]
     return view.knows(Fact.LABEL) and view.knows(Fact.LABELLED) and "," not in key and not placement.is_reserved(key)
+
+
+def listing(view: ClusterView, hosts: tuple[str, ...]) -> list[Step]:
+    """Gives ovn-central, which is stopped, these NODE_IPS: a paused Deployment would start pods with the old ones."""
+    resumed = [ResumeRollout(CENTRAL), SetMinReadySeconds(CENTRAL, 0)] if lookup.central(view).paused else []
+    return [SetEnv("Deployment", CENTRAL, "NODE_IPS", hosts), *resumed]
 
 
 def _other_cluster(view: ClusterView, database: Database, node: Node) -> bool:
@@ -292,11 +305,17 @@ def _reachable(view: ClusterView, node: Node, plan: Plan) -> list[Check]:
     if node not in view.labelled() and not any(isinstance(step, Label) for step in plan.steps):
         seen, why = f"{node.name} has lost its label", "its pod would not come back"
         return [Check("NODE", REFUSED, seen, why, hosts=(node.address,))]
-    pod, central = view.central_pod(node.name), view.workload(CENTRAL)
-    given = split_list(pod.env.get("NODE_IPS", "")) if pod is not None and central and central.paused else ()
-    if given and node.address not in given:
-        seen, why = f"the rollout of {CENTRAL} is paused", f"a new pod on {node.name} would lack its address, too"
-        return [Check("NODE", REFUSED, seen, why, hosts=(node.address,))]
+    central, pod = lookup.central(view), view.central_pod(node.name)
+    pods = [pod] if pod is not None else [one for one in view.pods_of(CENTRAL) if one.active and not one.node]
+    given = [split_list(one.env.get("NODE_IPS", "")) if central.paused else view.node_ips for one in pods]
+    waits = view.knows(Fact.NODE_IPS) and pods_are_listed(view) and any(isinstance(s, SetAside) for s in plan.steps)
+    if (
+        waits
+        and not any(isinstance(step, Scale) for step in plan.steps)
+        and not any(not hosts or node.address in hosts for hosts in given)
+    ):
+        seen = f"no new pod of {CENTRAL} would have {node.address} in its NODE_IPS"
+        return [Check("NODE", REFUSED, seen, f"the servers on {node.name} would not start", hosts=(node.address,))]
     if (closed := placement.closed(view, node)) is not None:
         seen = f"{node.name} takes no new pod of {CENTRAL}: {closed[0]}"
         return [Check("NODE", REFUSED, seen, "its pod would not come back", closed[1])]

@@ -30,6 +30,8 @@ DOES = {
 """What the plan for each verb does about what is wrong."""
 
 
+SET_LISTS = "set Kubernetes' lists to the members that raft has"
+NO_WAY = "wait a minute, then look again"
 OPEN = ("AWAY", "MAJORITY", "LEFT", "FIRST", "Q-ROLL")
 """Checks of plans that say what is in their way, and name nothing that was tried."""
 _NO_COPY = re.compile(r"no copy of [^:]*: (?!start )")
@@ -42,7 +44,18 @@ def diagnose(
     """Everything that is wrong, the conditions that forbid a change first, each with its way out; empty if all is in
     order. ``files`` are the database directories that were looked at, by node; ``begun``: a run is not over."""
     ways = WaysOut(view, (files or {}).get, begun=begun)
-    return tuple(ways.told(check) for check in diagnosis.findings(view, files))
+    found = [ways.told(check) for check in diagnosis.findings(view, files)]
+    asks = [check for check in found if check.todo.startswith("add what")]
+    if len(asked := tuple(dict.fromkeys(line for check in asks for line in check.commands))) > 1:  # people paste once
+        found[found.index(asks[0])] = replace(
+            asks[0], todo=asks[0].todo.replace("this prints", "these print"), commands=asked
+        )
+    return tuple(found)
+
+
+def needs_way(check: Check) -> bool:
+    """Whether ``check`` is more than a warning that says by itself what to do."""
+    return check.verdict == REFUSED or check.id == "DRIFT"
 
 
 def plan_for(wanted: Wanted, view: ClusterView, look: Look) -> Plan:
@@ -51,7 +64,8 @@ def plan_for(wanted: Wanted, view: ClusterView, look: Look) -> Plan:
     if not plan.refusals:
         return plan
     ways, mended = WaysOut(view, look), replace(wanted, mend=True)
-    checks = [ways.told(check) for check in plan.checks]
+    plain, whole = (f"ovnswap apply {words} compares" for words in (wanted.subject, wanted.typed))
+    checks = [ways.told(replace(check, todo=check.todo.replace(plain, whole))) for check in plan.checks]
     if not wanted.mend and ways.grants(mended):
         at = next(number for number, check in enumerate(checks) if check.verdict == REFUSED)
         offer = f"{checks[at].todo}; or, if nobody else changes the cluster now: ovnswap plan {mended.typed}"
@@ -75,15 +89,17 @@ class WaysOut:
 
     def told(self, check: Check) -> Check:
         """``check`` with its way out, if it does not say by itself what only hands can do."""
-        if check.verdict != REFUSED and check.id != "DRIFT":
+        if not needs_way(check):
             return check
         found = self._way(check, set())
+        if not found.todo and self._begun:  # the run's lists only stay while something else helps
+            found = replace(found, todo=SET_LISTS if (typed := lists.typed(self._view, ())) else "", commands=typed)
         if found.todo and not (self._view.unknown and found.todo.endswith(LOOKS)):
             return replace(check, todo=found.todo, commands=found.commands)
         pods = {node.name: self._view.central_pod(node.name) for node in self._nodes(check)}
         stuck = tuple(kubectl.log(self._view, name) for name, pod in pods.items() if pod is None or not pod.ready)
         then = "; without that access" if found.todo else "; if it stays"
-        todo = (found.todo or "wait a minute, then look again") + f"{then}, see why the pods do not run" * bool(stuck)
+        todo = (found.todo or NO_WAY) + f"{then}, see why the pods do not run" * bool(stuck)
         return replace(check, todo=todo, commands=stuck)
 
     def _nodes(self, check: Check) -> list[Node]:
@@ -105,8 +121,10 @@ class WaysOut:
         nodes = self._nodes(check)
         dead = bool(check.hosts and nodes) and not any(node.ready for node in nodes)  # no list gives these their pods
         if not dead and (typed := lists.typed(self._view, check.hosts, begun=self._begun)):
-            todo = f"set Kubernetes' lists to the members that raft has{self._meant(check)}"
-            return replace(check, todo=todo, commands=typed)
+            for name in lists.may_double(self._view) if any("NODE_IPS" in line for line in typed) else ():
+                if self.grants(steered := Wanted("guarded", "add", name)):
+                    return replace(check, todo=f"give it its place again: ovnswap plan {steered.typed}", commands=())
+            return replace(check, todo=f"{SET_LISTS}{self._meant(check)}", commands=typed)
         if asked := partly_told.CONDITION.found(self._view):  # no plan is granted on a part of the texts
             return replace(check, todo=asked[0].todo, commands=asked[0].commands)
         if check.todo:
@@ -186,12 +204,12 @@ class WaysOut:
         hosts = check.hosts or tuple(sorted({*view.node_ips, *health.all_member_hosts(view)}))
         up = [node for host in hosts if (node := view.node_at(host)) is not None and node.ready]
         variants = ((False, False), (False, True), (True, False), (True, True))
-        has_moved = any(view.node_at(host) is None for host in (*view.node_ips, *health.all_member_hosts(view)))
+        gone = [host for host in sorted({*view.node_ips, *health.all_member_hosts(view)}) if view.node_at(host) is None]
         for node in up:
             repair = Wanted("guarded", "repair", node.name)
             yield from (replace(repair, accept_stall=stall, mend=repair in tried) for stall in (False, True))
             for stall, mend in variants if node.address not in health.all_member_hosts(view) else ():
-                yield Wanted("guarded", "readdress" if has_moved else "add", node.name, accept_stall=stall, mend=mend)
+                yield Wanted("guarded", "readdress" if gone else "add", node.name, accept_stall=stall, mend=mend)
         for host in hosts:
             if host not in [node.address for node in up]:
                 name = view.name_at(host)
@@ -202,7 +220,6 @@ class WaysOut:
         if any(view.leader(database) is None for database in DATABASES):
             yield Wanted("guarded", "recover", "")
             down = [node.name for node in places(view) if not node.ready]
-            gone = [host for host in sorted(health.all_member_hosts(view)) if view.node_at(host) is None]
             yield Wanted("guarded", "recover", "", gone=(*down, *gone))
 
     def rest_of_change(self) -> Wanted | None:

@@ -10,7 +10,7 @@ from harness.cluster.addresses import host_of, split_list
 from harness.cluster.forecast import Forecast
 from harness.cluster.preflight import Check
 from harness.diagnosis.lists import is_held
-from harness.procedures.ways_out import WaysOut, diagnose
+from harness.procedures.ways_out import NO_WAY, WaysOut, diagnose, needs_way
 
 
 @dataclass(frozen=True, slots=True)
@@ -64,7 +64,7 @@ class NodeRow:
 class Change:
     """A change that is not at its end: what was seen of it, the command that goes on with it, and what else there is to
     say. ``live``: a run is at it just now. ``nodes``: the nodes that it is about. ``goes_on``: whether the command
-    would be granted now; if not, ``first`` and its ``commands`` say what has to be done before."""
+    would get any further now; if not, ``first`` says what has to be done before. ``commands`` belong to the earlier one."""
 
     seen: str
     command: str
@@ -102,7 +102,14 @@ def overview(
     found = diagnose(view, files, begun=change is not None)
     change = change or _by_hand(view, files, found)
     if change is not None:
-        apart = tuple(check for check in found if _is_apart(view, check, change)) or found * (not change.goes_on)
+        # A node that is down and has no part in the change would be waited for in vain.
+        others = {node.address: node.ready for node in view.nodes if node.name not in change.nodes}
+        apart = [check for check in found if not all(others.get(host, True) for host in check.hosts)]
+        if not (apart or change.goes_on):
+            own = {node.address for node in view.nodes} - {*others}
+            wrong = [check for check in found if needs_way(check) and check.id != "ROLLOUT"]  # the run holds that
+            wrong = [check for check in wrong if check.todo.partition(";")[0] != NO_WAY]
+            apart = sorted(wrong, key=lambda check: bool(check.hosts) and own.issuperset(check.hosts))
         if apart and not change.live:
             change = replace(change, first=apart[0].todo, commands=apart[0].commands)
         found = tuple(check if check in apart else _belonging(check, change) for check in found)
@@ -116,25 +123,19 @@ def _by_hand(view: ClusterView, files: Mapping[str, NodeFiles] | None, found: tu
         return None
     rest = WaysOut(view, (files or {}).get).rest_of_change()
     seen = f"a plan of ovnswap holds the rollout of {CENTRAL}" + (f" ({rest.words})" if rest else "")
-    way, more = (f"ovnswap plan {rest.typed}", ()) if rest else (found[0].todo, found[0].commands)
+    way, commands = (f"ovnswap plan {rest.typed}", ()) if rest else (found[0].todo, found[0].commands)
     return Change(
         f"{seen}, and no record tells who carries it out",
         f"ask who is at it, and change nothing meanwhile; if nobody is: {way}",
-        tuple(f"  {command}" for command in more),
+        commands=commands,
         nodes=(rest.node, rest.spare) if rest else tuple(node.name for node in view.nodes),
     )
-
-
-def _is_apart(view: ClusterView, check: Check, change: Change) -> bool:
-    """Whether a finding is about a node that is down and has no part in the change, which would wait for it in vain."""
-    nodes = [node for host in check.hosts if (node := view.node_at(host)) is not None]
-    return any(not node.ready and node.name not in change.nodes for node in nodes)
 
 
 def _belonging(check: Check, change: Change) -> Check:
     """A finding that is part of a change that is under way: the way out is its end. The plan for that is allowed, so
     nothing that forbids a change stands beside it."""
-    if check.verdict != preflight.REFUSED and check.id != "DRIFT":
+    if not needs_way(check):
         return check
     todo = "wait for the run" if change.live else f"finish the change: {change.command}"
     return replace(check, todo=todo, commands=())

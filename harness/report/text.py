@@ -44,9 +44,8 @@ def headline(found: StatusReport) -> list[str]:
         word = "a run is under way" if change.live else "a change is half-way"
         spare = ", ".join(f"{row.name} {margin(row.tolerates)}" for row in found.databases)
         lines = [f"{word}: {clean(change.seen)}", f"servers that may fail now: {spare}"]
-        if change.first:
-            lines += [f"first: {clean(change.first)}", *(f"  {clean(one)}" for one in change.commands)]
-        return [*lines, f"next: {clean(change.command)}", *map(clean, change.more)]
+        head, *rest = [*[f"first: {clean(change.first)}"] * bool(change.first), f"next: {clean(change.command)}"]
+        return [*lines, head, *(f"  {clean(one)}" for one in change.commands), *rest, *map(clean, change.more)]
     first = first_finding(found)
     if first is None or first.id == UNTOLD:
         return [_safe(found), *_next(first)]

@@ -116,6 +116,7 @@ def _play(
         end.kind, end.cause = "crash", f"{type(error).__name__}: {error} ({Path(where.filename).name}:{where.lineno})"
         end.story += traceback.format_exc().splitlines()[-12:]
     lab.watches.clear()
+    took = lab.now() - began
     lab.sleep(SETTLES if world.disorder() else 30.0)
     end.left = world.disorder()
     history = client.stop()
@@ -123,7 +124,7 @@ def _play(
     judge(world, end, began, before, history, kept, sound, watch)
     if end.harm and not alone:  # what is lost without any advice, too, is no harm of it
         chance.setstate(random_state)
-        other = _play(number, state, chance, made, alone=max(60.0, lab.now() - began - SETTLES), started=end.started)
+        other = _play(number, state, chance, made, alone=max(60.0, took), started=end.started)
         same = {re.sub(r"\d+", "", one) for one in other.harm}
         end.by_itself = [one for one in end.harm if re.sub(r"\d+", "", one) in same]
         end.harm = [one for one in end.harm if one not in end.by_itself]

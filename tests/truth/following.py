@@ -189,7 +189,7 @@ class Person:
             if seen[key] > 2:
                 raise Stuck("circle", f"{advice[0].about}: {re.sub(r' +', ' ', str(advice[0]))}")
             any(self.follow(one) for one in advice)
-            self.world.lab.sleep(MOMENT)
+            self.world.lab.sleep(MOMENT * (1 + seen[key]) / 2)  # not in step with a pod that starts again and again
         raise Stuck("too-long", f"after {ROUNDS} rounds: {self.end.story[-1]}")
 
     def follow(self, advice: Advice, depth: int = 0, typed: list[str] | None = None) -> bool:

@@ -56,6 +56,7 @@ def test_advice_harms_nobody_and_goes_in_no_circle(numbers: range) -> None:
         ("3+1 lost:3 damaged:2", 23014),
         ("5+0 lost:1 half-page:2", 11056),
         ("5+1@v1.16.4 lost:1 readdressed:2", 1),
+        ("5+0@v1.14.25 half-run:5 unlabelled:1", 43013),
     ],
 )
 def test_states_that_once_went_wrong_lead_home(state: str, draw: int) -> None:
@@ -63,12 +64,15 @@ def test_states_that_once_went_wrong_lead_home(state: str, draw: int) -> None:
     assert (end.kind, end.harm) == ("home", []), "\n".join([*end.story, end.line()])
 
 
-def test_a_recovery_leaves_no_copy_of_the_cluster_that_it_gives_up() -> None:
-    """Its first node has been taken out of NODE_IPS meanwhile."""
-    end = play(22011)
-    assert (end.kind, end.harm) == ("home", []), "\n".join(end.story)
-
-
-def test_a_label_that_a_member_loses_after_a_run_was_cut_off_is_put_back_first() -> None:
-    end = play(43013)
-    assert (end.kind, end.harm) == ("home", []), "\n".join(end.story)
+@pytest.mark.sampled("advice, drawn", 3)
+@pytest.mark.parametrize(
+    ("number", "pastes"),
+    [
+        *((number, False) for number in (137, 151, 169, 189, 218, 22011, 41048, 41063, 41066, 42072, 42080, 43006)),
+        *((number, False) for number in (43013, 43085)),
+        *((number, True) for number in (72, 164, 180, 44035, 44036, 44105)),
+    ],
+)
+def test_drawn_states_that_once_went_wrong_lead_home(number: int, pastes: bool) -> None:
+    end = play(number, pastes=pastes)
+    assert (end.kind, end.harm) == ("home", []), "\n".join([*end.story, end.line()])

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
 
-from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, health, preflight
+from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Fact, health, preflight
 from harness.cluster.preflight import WARN, Check
 from harness.diagnosis import kubectl, plan_checks
 from harness.diagnosis.base import Condition, Files, Seen
@@ -53,7 +53,8 @@ def _rollout(view: ClusterView, files: Files) -> Iterator[Check]:
         todo += f"paused it, then: kubectl rollout resume {at}"
     else:
         seen = f"another rollout of {CENTRAL} is under way: its pods have {templates} templates"
-        todo = f"wait until it is done: kubectl rollout status {at}"
+        is_stuck = view.knows(Fact.LABELLED) and workload.replicas > len(view.labelled())  # a pod finds no node
+        todo = "" if is_stuck else f"wait until it is done: kubectl rollout status {at}"
     evidence = tuple(f"pod {pod.name}: template {pod.template or '?'}" for pod in pods)
     yield Seen(seen, "the order in which its pods restart can't be chosen", todo, (), evidence)
 
