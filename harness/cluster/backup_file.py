@@ -10,6 +10,7 @@ import hashlib
 import json
 import re
 from collections.abc import Iterable
+from itertools import islice
 from pathlib import Path
 from typing import Any
 
@@ -35,6 +36,19 @@ def damage(path: Path, database: Database) -> str:
             return f"it is no copy of {database.schema}"
         at, records = head.end() + len(data), records + 1
     return "" if records else "it is empty"
+
+
+def rows(path: Path) -> int | None:
+    """How many rows the copy at ``path`` has in all its tables; None if it can't be read."""
+    found: dict[tuple[str, str], bool] = {}
+    try:
+        with path.open("rb") as file:
+            for record in islice((json.loads(line) for line in file if not _HEAD.match(line)), 1, None):
+                tables = (pair for pair in record.items() if not pair[0].startswith("_"))
+                found |= {(name, key): row is not None for name, table in tables for key, row in table.items()}
+    except (OSError, ValueError, AttributeError):
+        return None
+    return sum(found.values())
 
 
 def as_standalone(records: Iterable[dict[str, Any]]) -> bytes:

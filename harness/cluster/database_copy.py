@@ -7,24 +7,24 @@ What a file says without a server is read as ``ovsdb-tool show-log`` prints it (
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import replace
 
 from harness.cluster.addresses import host_of, split_list
+from harness.cluster.run_record import RunRecord
 from harness.cluster.view import (
     CENTRAL,
     DATABASES,
     ClusterView,
     Database,
     DatabaseCopy,
-    MemberStatus,
     Node,
     NodeFiles,
 )
 from harness.util.shell import word
 
 Look = Callable[[str], NodeFiles | None]
-"""Returns the files on a node; None where nobody can look."""
+"""Returns the files on a node; None where nobody can look. ``NODE/FILE`` has that file read in any case."""
 
 LAST_COPY = ".last-copy-"
 """Part of the second name that a file gets before a new cluster is made from it. The first eight digits of the old
@@ -64,8 +64,15 @@ def look_around(view: ClusterView, look: Look, *further: str) -> dict[str, NodeF
 
 
 def all_copies(view: ClusterView, files: Mapping[str, NodeFiles]) -> tuple[DatabaseCopy, ...]:
-    """Every copy on each node, as the servers and the ``files`` that were looked at tell."""
-    return tuple(copy for node in view.nodes for copy in _on(view, node, files.get(node.name)))
+    """Every copy on each node, as the servers and the ``files`` that were looked at tell; then the backups."""
+    return *(copy for node in view.nodes for copy in _on(view, node, files.get(node.name))), *view.backups
+
+
+def with_backups(view: ClusterView, runs: Sequence[RunRecord]) -> ClusterView:
+    """``view`` with the backups that ``runs`` have made."""
+    made = [(run, path, db) for run in reversed(runs) for path in run.backups for db in DATABASES if db.file in path]
+    found = (DatabaseCopy(db, f"{run.host}:{path}", "", "", 0, 0, 0, (), run.began) for run, path, db in made)
+    return replace(view, backups=tuple(found))
 
 
 def _on(view: ClusterView, node: Node, files: NodeFiles | None) -> list[DatabaseCopy]:
@@ -76,23 +83,16 @@ def _on(view: ClusterView, node: Node, files: NodeFiles | None) -> list[Database
         status = dict(view.statuses(database)).get(node.name)
         is_there = database.file not in read and (names is None or database.file in names)
         if is_there and status is not None and status.cluster_id is not None and status.servers:
-            found.append(_of_server(database, status))
+            members = tuple((entry.sid4, host_of(entry.address)) for entry in status.servers)
+            last, own = status.log_end - 1, status.server_id[:4]
+            commit = last - status.uncommitted
+            found.append(DatabaseCopy(database, "", status.cluster_id, own, status.term, last, commit, members))
             read.add(database.file)
-        kept = (name for name in names or () if name.startswith(database.file) and name not in read)
-        found += [_of_name(database, name) for name in kept if _KEPT.fullmatch(name.removeprefix(database.file))]
+        for name in (name for name in names or () if name not in read):
+            if name.startswith(database.file) and _KEPT.fullmatch(name.removeprefix(database.file)):
+                match = _CLUSTER.match(name.partition(LAST_COPY)[2])
+                found.append(DatabaseCopy(database, name, match[1] if match else "", "", 0, 0, 0, ()))
     return [replace(copy, node=node.name) for copy in found]
-
-
-def _of_name(database: Database, name: str) -> DatabaseCopy:
-    match = _CLUSTER.match(name.partition(LAST_COPY)[2])
-    return DatabaseCopy(database, name, match[1] if match else "", "", 0, 0, 0, ())
-
-
-def _of_server(database: Database, status: MemberStatus) -> DatabaseCopy:
-    members = tuple((entry.sid4, host_of(entry.address)) for entry in status.servers)
-    last, own = status.log_end - 1, status.server_id[:4]
-    commit = last - status.uncommitted
-    return DatabaseCopy(database, "", status.cluster_id or "", own, status.term, last, commit, members)
 
 
 def ahead(view: ClusterView, database: Database, copies: Iterable[DatabaseCopy]) -> tuple[DatabaseCopy, ...]:

@@ -306,7 +306,7 @@ class DatabaseCopy:
     their first four digits. ``written`` is when its last entry was made (UTC; "" if it does not say).
 
     ``name`` is the file's, on ``node``. The copy of a running server whose file nobody has read has no name. Its last
-    entry may be of any term up to ``term``.
+    entry may be of any term up to ``term``. A backup is on no node: its name is ``HOST:PATH``.
     """
 
     database: Database
@@ -400,6 +400,8 @@ class ClusterView:
     versions: Versions = field(default_factory=Versions)
     unknown: frozenset[Fact] = frozenset()
     remarks: tuple[Remark, ...] = ()
+    backups: tuple[DatabaseCopy, ...] = ()
+    """What the runs on record have copied out, the newest first."""
     _answered: dict[Database, tuple[tuple[str, MemberStatus], ...]] = field(
         default_factory=dict, init=False, repr=False, compare=False
     )

@@ -14,6 +14,7 @@ from harness.commands.asked import PlanGroup, add_saved, add_verbs
 from harness.commands.operate import ROLES
 from harness.commands.options import files_argument, output_options, source_options, together
 from harness.commands.output import check_writable, write
+from harness.commands.past_runs import looked_at
 from harness.commands.plan_anew import plan_anew, require_rehearsal
 from harness.commands.same_cluster import completed
 from harness.commands.snapshot import ClusterSnapshot, look, told
@@ -77,7 +78,7 @@ def _check(
     if source.is_cluster:
         with cluster.opened(source.options) as executor:
             checks = _on_the_cluster(executor)
-            found = ClusterSnapshot(executor.view(), cluster.words(executor))
+            found = ClusterSnapshot(looked_at(executor), cluster.words(executor))
             made = _planned(found.view, asked, plan, executor.files, executor.installation.uid)
     else:
         found, checks = look(source), []

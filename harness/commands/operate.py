@@ -13,6 +13,7 @@ import click
 
 from harness.cluster import CENTRAL, ClusterView, preflight
 from harness.cluster.addresses import is_ip
+from harness.cluster.database_copy import with_backups
 from harness.cluster.run_record import DONE, STOPPED, RunRecord
 from harness.commands import cluster
 from harness.commands.control import RunControl, gently
@@ -166,7 +167,7 @@ class Session:
     def _planned(self, wanted: Wanted, saved: Plan | None, patience: float) -> tuple[ClusterView, Plan]:
         deadline, told = self.executor.now() + patience, False
         while True:
-            view = self.executor.view()
+            view = with_backups(self.executor.view(), self.lock.runs)
             made = plan_anew(wanted, saved, view, self.executor.files, self.executor.installation.uid)
             passing = made.refusals and all(check.id in PASSING for check in made.refusals)
             if not passing or self.executor.now() >= deadline:

@@ -196,7 +196,7 @@ recovery_options = together(
         default="",
         metavar="NODE",
         shell_complete=members,
-        help="Take the copy on NODE. Default: the one whose log goes furthest.",
+        help="Take the copy on NODE, or NODE/FILE. Default: the one that goes furthest.",
     ),
 )
 """The nodes that are lost for good, and the node whose copy is taken."""

@@ -8,6 +8,7 @@ from types import MappingProxyType
 from typing import TYPE_CHECKING, Any
 
 from harness.cluster import ClusterView, run_record
+from harness.cluster.database_copy import with_backups
 from harness.cluster.run_record import DONE, RUNNING, STOPPED, RunRecord
 from harness.errors import BadInput, NothingToDo, OvnswapError, PlanStale
 from harness.procedures.wanted import Wanted, make
@@ -49,6 +50,13 @@ def ways_on(record: RunRecord) -> str:
     """What may be typed after a run that has stopped half-way."""
     back = ", ovnswap abort --back goes back" if has_way_back(record.verb, record.node) else ""
     return f"ovnswap resume goes on{back}"
+
+
+def looked_at(executor: KubernetesExecutor) -> ClusterView:
+    """The cluster, with the backups that it remembers."""
+    from harness.executors.kube import lease
+
+    return with_backups(executor.view(), lease.look(executor.api, executor.installation.namespace)[1])
 
 
 def change_on(executor: KubernetesExecutor, view: ClusterView) -> Change | None:

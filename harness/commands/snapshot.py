@@ -58,10 +58,10 @@ def look(source: ClusterSource, *, partly: bool = False, whole: bool = True) -> 
     if source.backend is None:
         return read(source, partly=partly, whole=whole)
     if source.is_cluster:
-        from harness.commands.past_runs import change_on  # loads the runner
+        from harness.commands.past_runs import change_on, looked_at  # loads the runner
 
         with cluster.opened(source.options) as real:
-            view = real.view()
+            view = looked_at(real)
             check_names(view)
             change = change_on(real, view)
             return ClusterSnapshot(view, cluster.words(real), cluster.files(real, view), change=change)

@@ -210,6 +210,7 @@ class FakeKubernetes(ClusterExecutor, Generic[R]):
         return machine
 
     def files(self, node: str) -> NodeFiles:
+        node = node.partition("/")[0]
         machine = self._machine(node)
         if not machine.powered:
             return NodeFiles(node, None)

@@ -34,10 +34,13 @@ def no_copy(
         return BadInput(seen, why="--gone is for disks that are lost for good", todo=f"the same without {named}")
     if away := _away(view, gone):
         lost = " ".join(f"--gone {name}" for name in away)
-        todo = f"start {_and(away)}, and look again; where a disk is lost for good: the same with {lost}"
+        todo = f"start {_and(away)}, and look again; where a disk is lost for good: ovnswap apply {typed} {lost}"
         return BadInput(left, why=f"{_and(away)} may have one", todo=todo)
     placed = [node for node in here if node in view.labelled()]
     backup = f"{_anew(view, missing, placed)}; then put a backup back: ovnswap plan restore FILE"
+    for database in missing:
+        if newest := next((copy for copy in view.backups if copy.database is database), None):
+            backup += f"; the newest of {database} is {clean(newest.name)}, of {newest.written}"
     unread = [(node, database) for node in here for database in missing if _is_unread(view, node, database, look)]
     if not unread:
         former = "a node that was a member once may still have files, and --copy NODE looks there"

@@ -71,19 +71,24 @@ class Loss:
 
 def recover(view: ClusterView, gone: tuple[str, ...], copy: str, look: Look) -> Plan:
     """``gone`` are the nodes or addresses that the operator calls lost for good, ``copy`` is the node whose copy is to
-    be taken, "" for the best one.
+    be taken, "" for the best one; ``NODE/FILE`` names a file that was set aside there.
 
     Raises :class:`NothingToDo` if both databases have a leader and all members, :class:`BadInput` if there is no copy,
     or a name does not fit.
     """
+    asked = "".join(["recover", *(f" --gone {word(name)}" for name in gone), f" --copy {word(copy)}" * bool(copy)])
+    whole, (copy, _, file) = copy, copy.partition("/")
     files = look_around(view, look, copy, *gone)
+    if file and lookup.node(view, copy) and (seen := look(whole)) is not None:
+        files[copy] = seen
     copies = all_copies(view, files)
+    if file and (plan := _from_file(view, whole, copies, asked)):
+        return plan
     further = {database: held for database in DATABASES if (held := ahead(view, database, copies))}
     if further and not copy:
         raise _which_counts(view, further)
     named, read = view.node(copy), {one.database for one in copies if one.node == copy}
     unread = [db for db in DATABASES if db not in read and named and named.address not in health.member_hosts(view, db)]
-    asked = "".join(["recover", *(f" --gone {word(name)}" for name in gone), f" --copy {word(copy)}" * bool(copy)])
     if unread and not further and named and named.ready and (copy not in files or files[copy].names is None):
         raise not_seen(view, unread, [copy], asked)
     led = [
@@ -120,6 +125,29 @@ def recover(view: ClusterView, gone: tuple[str, ...], copy: str, look: Look) -> 
     chosen = _chosen(view, lost, copy, asked)
     away = _away(view, [loss for loss in lost if loss.is_lost], gone, files)
     return _plan(view, lost, chosen, tuple(gone), away, asked, copies)
+
+
+def _from_file(view: ClusterView, name: str, copies: tuple[DatabaseCopy, ...], asked: str) -> Plan | None:
+    """One database anew from the file ``NODE/FILE``, also if it has a leader; None if that was done, and it runs."""
+    node, _, file = name.partition("/")
+    here = [one for one in copies if one.node == node]
+    found = next((one for one in here if one.name == file and one.is_kept and one.members), None)
+    if found is None:
+        known = ", ".join(one.name for one in here if one.is_kept)
+        todo = f"{node} has {known}" if known else f"ovnswap status -v lists them; ovnswap apply {asked} {LOOKS}"
+        raise BadInput(f"{name} is no copy that was set aside and can be read", todo=todo)
+    database = found.database
+    if was_replaced(found, copies):
+        if not _is_stopped(view):
+            return None
+        found = next(one for one in here if one.database is database and not one.is_kept)
+    else:  # the servers to be set aside are today's, and not those that the file knows
+        found = replace(found, members=tuple(("", host) for host in lookup.node_ips(view)))
+    if not _is_stopped(view) and any(view.leader(db) is None for db in DATABASES if db is not database):
+        raise BadInput(f"{file} is a copy of {database}, and the other database has no leader", todo="ovnswap status")
+    plan = _plan(view, [Loss(database, (found,), (), 0, 1, True)], lookup.node(view, node), (), (), asked, copies)
+    seen, why = f"{database} gets the rows of {name}", "what was written since is backed up, and not merged"
+    return replace(plan, checks=(Check("LAST-COPY", WARN, seen, why, evidence=(name,)), *plan.checks))
 
 
 def _waiting_for_a_lone_leader(view: ClusterView, database: Database) -> Plan | None:
@@ -448,8 +476,8 @@ def _notes(view: ClusterView, lost: list[Loss], chosen: Node) -> tuple[str, ...]
     for loss in lost:
         notes += [
             f"{loss.database}: rows that clients have written to the cluster that {leader} founded are in its "
-            f"backup, and nowhere else ({status.log_end - 1} entries)"
-            for leader, status in view.leaders(loss.database)
+            "backup, and nowhere else (apply counts them)"
+            for leader, _ in view.leaders(loss.database)
             if leader != chosen.name
         ]
     if away := sorted({view.name_at(host) for loss in lost for _, host in loss.missing if not _runs(view, host)}):
@@ -481,10 +509,14 @@ def _finish(view: ClusterView, gone: tuple[str, ...], further: Further, copy: st
     converted += [
         steps.SetAside(db, node.name, node.address, view.directory, True) for node in outside for db in further
     ]
+    notes = tuple(
+        f"the rows that {node} alone has are in its backup and its *.aside-TIME files, and nowhere else "
+        "(apply counts them)"
+        for node in dict.fromkeys(step.source for step in converted if isinstance(step, steps.Backup))
+    )
     if given_up and first is not None and (listed == after or len(nodes) < len(waiting) or is_halfway):
         typed = [*converted, *_joined(view, after, nodes), steps.ResetAgents(), *_writers(view, listed)]
         order = "the copies that are given up are set aside, and their servers join again; nothing else is changed"
-        notes = _given_up(converted, further)
         return Plan("guarded", "recover", None, lookup.target(first), tuple(typed), order, notes)
     typed = [*converted, *(steps.Unlabel(n.name, view.label[0]) for n in view.labelled() if n.address not in after)]
     if listed != after and first is not None:
@@ -500,7 +532,6 @@ def _finish(view: ClusterView, gone: tuple[str, ...], further: Further, copy: st
         "the databases have leaders again: addresses and labels are put right, and whoever is no member yet comes in"
     )
     checks = tuple(tls.SWITCHED.found(view)) if nodes else ()
-    notes = _given_up(converted, further)
     return Plan("guarded", "recover", None, lookup.target(first), tuple(typed), order, notes, checks)
 
 
@@ -539,23 +570,6 @@ def _of_other_clusters(view: ClusterView, node: Node, further: Further) -> dict[
         for db, status in told.items()
         if db in given_up or (status is not None and health.is_foreign(view, db, status))
     }
-
-
-def _given_up(typed: list[Step], further: Further) -> tuple[str, ...]:
-    """Where the rows of the clusters that are not kept can still be read, and how much was written there."""
-    written = {
-        (copy.node, copy.database.value): f" ({copy.index} entries)" for held in further.values() for copy in held
-    }
-    held: dict[str, list[str]] = {}
-    for step in typed:
-        if isinstance(step, steps.Backup):
-            name = step.database.value
-            held.setdefault(step.source, []).append(name + written.get((step.source, name), ""))
-    return tuple(
-        f"{' and '.join(names)}: the rows that {node} alone has are in its backup and its *.aside-TIME "
-        "files, and nowhere else"
-        for node, names in held.items()
-    )
 
 
 def _joined(view: ClusterView, after: tuple[str, ...], nodes: list[Node]) -> list[Step]:

@@ -246,10 +246,11 @@ def _notes(view: ClusterView, node: Node, found: Ills, files: Files) -> tuple[st
     read = {copy.database: copy for copy in all_copies(view, files) if copy.node == node.name and not copy.is_kept}
     notes = []
     if foreign := [copy for db, copy in read.items() if db in found.anew and _other_cluster(view, db, node)]:
-        names = " and ".join(f"{copy.database} ({copy.index} entries)" for copy in foreign)
+        names = " and ".join(str(copy.database) for copy in foreign)
         notes.append(
             f"its {names} is of another cluster: rows that clients have written there are in its backup and in the old "
-            "file, and nowhere else; afterwards restart kube-ovn-controller, which writes again what Kubernetes knows"
+            "file, and nowhere else (apply counts them); afterwards restart kube-ovn-controller, which writes again "
+            "what Kubernetes knows"
         )
     if any(_other_cluster(view, db, node) for db in found.anew) and not _label_is_own(view):
         notes.append(  # Kube-OVN's leader checker then compacts every 5 s (pkg/ovn_leader_checker/ovn.go)
@@ -260,7 +261,7 @@ def _notes(view: ClusterView, node: Node, found: Ills, files: Files) -> tuple[st
     if unread := _unread(view, node, found, files):
         notes.append(
             f"nobody has seen how far its copy of {' and '.join(map(str, unread))} goes, and it may have rows that the "
-            f"others lack: {kept}. Keep them; if rows are missing, fetch one: ovnswap plan restore FILE"
+            f"others lack: {kept}. Keep them; if rows are missing: ovnswap plan recover --copy NODE/FILE"
         )
     elif found.anew:
         notes.append(f"{kept}: delete them when all is well")

@@ -9,6 +9,7 @@ from typing import Any
 from harness.cluster import CENTRAL, ClusterView
 from harness.cluster.database_copy import Look as Look  # noqa: PLC0414
 from harness.cluster.database_copy import look_around
+from harness.cluster.preflight import WARN
 from harness.cluster.run_record import RunRecord
 from harness.errors import BadInput, Refused
 from harness.procedures import careless, documented, guarded
@@ -94,7 +95,8 @@ class Wanted:
         lots = (step.at_once for step in plan.steps if isinstance(step, RestartOutdated))
         gone = next((step.gone for step in plan.steps if isinstance(step, StopCentral)), ())
         out = any(isinstance(step, RemoveChassis) for step in plan.steps)
-        node, lot = plan.target.node, next(lots, 0)
+        files = (name for one in plan.checks if (one.id, one.verdict) == ("LAST-COPY", WARN) for name in one.evidence)
+        node, lot = next(files, plan.target.node), next(lots, 0)
         mend = any(check.id == MENDED for check in plan.checks)
         return cls(plan.procedure, plan.verb, node, spare, stall, None, lot, gone, out, mend)
 

@@ -113,6 +113,8 @@ class WaysOut:
         is granted; without ``todo`` if there is nothing."""
         if check.id == "LAST-COPY":
             return self._with_last_copy(check)
+        if check.todo.startswith("its pod runs") and (way := self._granted(replace(check, todo=""), tried)).todo:
+            return replace(way, todo=f"{check.todo.partition(' restart')[0]} {way.todo}")
         if check.todo and check.id != "PODS":
             return check
         if not (tried or self._begun) and lists.is_held(self._view) and (rest := self.rest_of_change()):
@@ -195,7 +197,7 @@ class WaysOut:
             if way.todo and not _ONLY_START.fullmatch(way.todo):
                 return way
             best = best if best.todo else way
-        return best
+        return self._granted(check, tried) if refused and not best.todo else best  # now with --mend
 
     def _candidates(self, check: Check, tried: set[Wanted]) -> Iterator[Wanted]:
         """Plans that may help, the cheapest first. Only a member that does not answer is taken out. Where the search

@@ -8,7 +8,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import asdict
 from typing import Any
 
-from harness.cluster import ClusterView
+from harness.cluster import ClusterView, DatabaseCopy
 from harness.diagnosis.explanations import Explanation
 from harness.procedures.plan import API_VERSION, Plan, StepForecast
 from harness.report.overview import DatabaseRow, NodeRow, StatusReport
@@ -31,6 +31,7 @@ def status(found: StatusReport, source: str, assumptions: Sequence[str]) -> dict
         "change": found.change and asdict(found.change),
         "databases": [_camel(row) for row in found.databases],
         "nodes": [_camel(row) for row in found.nodes],
+        "copies": [{**_camel(copy), "database": copy.database.value} for copy in found.copies],
         "findings": [check.as_dict() for check in found.findings],
         "assumptions": list(assumptions),
     }
@@ -46,7 +47,7 @@ def explanations(entries: Sequence[Explanation]) -> dict[str, Any]:
     return {"apiVersion": API_VERSION, "kind": "Conditions", "items": items}
 
 
-def _camel(row: DatabaseRow | NodeRow) -> dict[str, Any]:
+def _camel(row: DatabaseRow | NodeRow | DatabaseCopy) -> dict[str, Any]:
     """The fields under the names that JSON has: ``cluster_id`` is ``clusterId``; null where nothing is known."""
     named = ((re.sub("_(.)", lambda found: found[1].upper(), name), value) for name, value in asdict(row).items())
     return {name: None if value == "" else value for name, value in named}

@@ -4,9 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from dataclasses import asdict, dataclass, field
+from pathlib import Path
 from typing import Any
 
-from harness.cluster import DATABASES
+from harness.cluster import DATABASES, backup_file
 from harness.cluster.client_history import History
 from harness.cluster.recording import Kind, RecordedStep
 from harness.errors import ExitCode, OvnswapError
@@ -16,6 +17,7 @@ from harness.report.page import ASKED, Page, Run, Shown, Table
 from harness.report.wording import NO_QUORUM, margin, short_subject
 from harness.runner.cluster_writes import Waits, not_measured
 from harness.runner.recorder import Recorder
+from harness.steps import Backup
 from harness.util.shell import clean
 
 
@@ -112,6 +114,9 @@ def outcome_lines(run: Outcome) -> list[str]:
         worst = ", ".join(f"{name} {margin(value)}" for name, value in run.lowest.items())
         lines.append(f"worst:   servers that could still have failed at the worst moment seen: {worst}")
     lines += [f"{'outage: ' if announced else 'OUTAGE: '} {words}" for words, announced in run.outages.items()]
+    for step, told in zip(run.plan.steps, run.steps, strict=False):
+        if isinstance(step, Backup) and step.source and (count := backup_file.rows(Path(told.reply))) is not None:
+            lines.append(f"kept:    {count} rows of {step.database} on {step.source}, in {clean(told.reply)}")
     if run.end is not None:
         lines += end_lines(run.end)
     return lines

@@ -7,8 +7,10 @@ from dataclasses import dataclass, replace
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Node, NodeFiles, Workload, health, preflight
 from harness.cluster.addresses import host_of, split_list
+from harness.cluster.database_copy import all_copies
 from harness.cluster.forecast import Forecast
 from harness.cluster.preflight import Check
+from harness.cluster.view import DatabaseCopy
 from harness.diagnosis.lists import is_held
 from harness.procedures.ways_out import NO_WAY, WaysOut, diagnose, needs_way
 
@@ -64,7 +66,7 @@ class NodeRow:
 class Change:
     """A change that is not at its end: what was seen of it, the command that goes on with it, and what else there is to
     say. ``live``: a run is at it just now. ``nodes``: the nodes that it is about. ``goes_on``: whether the command
-    would get any further now; if not, ``first`` says what has to be done before. ``commands`` belong to the earlier one."""
+    would get on now; if not, ``first`` says what has to be done before. ``commands`` are for what is first."""
 
     seen: str
     command: str
@@ -85,6 +87,7 @@ class StatusReport:
     nodes: tuple[NodeRow, ...]
     findings: tuple[Check, ...]
     change: Change | None = None
+    copies: tuple[DatabaseCopy, ...] = ()
 
     @property
     def in_order(self) -> bool:
@@ -113,7 +116,8 @@ def overview(
         if apart and not change.live:
             change = replace(change, first=apart[0].todo, commands=apart[0].commands)
         found = tuple(check if check in apart else _belonging(check, change) for check in found)
-    return StatusReport(tuple(_database(view, db) for db in DATABASES), nodes, found, change)
+    copies = all_copies(view, files or {})
+    return StatusReport(tuple(_database(view, db) for db in DATABASES), nodes, found, change, copies)
 
 
 def _by_hand(view: ClusterView, files: Mapping[str, NodeFiles] | None, found: tuple[Check, ...]) -> Change | None:

@@ -158,7 +158,13 @@ def table_lines(found: StatusReport, *, wide: bool = False) -> list[str]:
     nodes = (node_head(found), *node_rows(found))
     if not wide:
         databases, nodes = _telling(databases), _telling(nodes)
-    return [*columns(databases), "", *columns(nodes), *left_out(found)]
+    kept = [
+        (f"{one.node}/{one.name}".removeprefix("/"), one.cluster_id[:4], str(one.index or ""), one.written)
+        for one in found.copies
+        if wide and one.is_kept
+    ]
+    rows = [("KEPT COPY", "CLUSTER", "ENTRY", "WRITTEN"), *([clean(cell) or "?" for cell in row] for row in kept)]
+    return [*columns(databases), "", *columns(nodes), *left_out(found), *(["", *columns(rows)] if kept else [])]
 
 
 USUAL = {

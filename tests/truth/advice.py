@@ -74,8 +74,7 @@ def _play(
     started: Sequence[tuple[float, str]] = (),
 ) -> End:
     """``alone``: nobody follows any advice, and so many seconds pass, in which machines are ``started``."""
-    end = End(number, state)
-    random_state = chance.getstate()
+    end, random_state = End(number, state), chance.getstate()
     size, *troubles = state.split()
     size, _, release = size.partition("@")
     members, _, spares = size.partition("+")

@@ -10,6 +10,7 @@ import pytest
 
 from harness import executors
 from harness.cluster import DATABASES, ClusterView, Database
+from harness.cluster.database_copy import kept_back
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.spec import ClusterSpec
 from harness.errors import OvnswapError
@@ -25,7 +26,7 @@ EACH_RUN, AT_NIGHT, PART = 30, 2_000, 100
 
 def parts() -> list[range]:
     if os.environ.get("OVN_SAMPLE") != "all":
-        return [range(EACH_RUN), range(30160, 30161)]
+        return [range(EACH_RUN), range(30160, 30161), range(51081, 51082)]
     return [range(first, first + PART) for first in range(0, AT_NIGHT, PART)]
 
 
@@ -64,7 +65,7 @@ def taken(plan: Plan) -> set[str]:
     return {step.node for step in clears if getattr(step, "database", Database.NB) is Database.NB}
 
 
-def harm(view: ClusterView, rows: dict[str, frozenset[str]], wanted: Wanted, plan: Plan) -> str:
+def harm(lab, view: ClusterView, rows: dict[str, frozenset[str]], wanted: Wanted, plan: Plan) -> str:
     pair = view.leader(Database.NB)
     if plan.refusals:
         return ""
@@ -78,6 +79,11 @@ def harm(view: ClusterView, rows: dict[str, frozenset[str]], wanted: Wanted, pla
     if pair is None:
         return ""
     lost = [node for node in taken(plan) if len(rows[node]) > len(rows[pair[0]])]
+    for node in [node for node in lost if not view.node(node).ready]:
+        # Nobody can read or move the files of a node that is down. If it is back at that step, the step has to refuse.
+        lab.inject(Fault(FaultKind.NODE_UP, (node,)))
+        lost = [one for one in lost if one != node or not kept_back(view, lab.files, node, (Database.NB,))]
+        lab.inject(Fault(FaultKind.NODE_DOWN, (node,)))
     return f"{lost[0]} has more rows than {pair[0]}" if lost else ""
 
 
@@ -109,7 +115,7 @@ def test_no_plan_takes_away_the_copy_that_goes_furthest(numbers: range) -> None:
                 except OvnswapError:
                     continue
                 granted += not plan.refusals
-                if why := harm(view, rows, wanted, plan):
+                if why := harm(lab, view, rows, wanted, plan):
                     found.append(f"{number}: {wanted.subject}: {why}; {'; '.join(done)}")
     assert not found, "\n".join(found)
     assert granted >= len(numbers)

@@ -228,12 +228,14 @@ class KubernetesExecutor(ClusterExecutor):
         return ovsdb_commands.configuration(self.api, place, database) if place is not None else {}
 
     def files(self, node: str) -> NodeFiles:
+        node, _, named = node.partition("/")
         if not self._node_ready(node):
             return NodeFiles(node, None)
         pods = list(self._pods(fields=f"spec.nodeName={node}"))
         names = self._directories.names(node, pods)
         # where both servers have a leader, they tell the rest
-        wanted = [name for name in names or () if ".db" in name and (node not in self._led or LAST_COPY in name)]
+        wanted = [name for name in names or () if ".db" in name]
+        wanted = [name for name in wanted if node not in self._led or LAST_COPY in name or name == named]
         copies = self._directories.copies(node, pods, wanted) if wanted else ()
         return NodeFiles(node, names, copies) if copies is not None else NodeFiles(node, None)
 
