@@ -504,6 +504,7 @@ def _finish(view: ClusterView, gone: tuple[str, ...], further: Further, copy: st
     waiting = [host for host in after if any(host not in hosts for hosts in members) or view.name_at(host) in given_up]
     nodes = [node for host in waiting if (node := view.node_at(host)) is not None and node.ready]
     first = view.node_at(after[0]) if after else None
+    counts = view.node(copy) or first  # a run that is taken up names this node's copy
     converted = _converted(view, nodes, further)
     outside = [node for node in view.nodes if node.name in given_up and node not in nodes]
     converted += [
@@ -517,7 +518,7 @@ def _finish(view: ClusterView, gone: tuple[str, ...], further: Further, copy: st
     if given_up and first is not None and (listed == after or len(nodes) < len(waiting) or is_halfway):
         typed = [*converted, *_joined(view, after, nodes), steps.ResetAgents(), *_writers(view, listed)]
         order = "the copies that are given up are set aside, and their servers join again; nothing else is changed"
-        return Plan("guarded", "recover", None, lookup.target(first), tuple(typed), order, notes)
+        return Plan("guarded", "recover", None, lookup.target(counts or first), tuple(typed), order, notes)
     typed = [*converted, *(steps.Unlabel(n.name, view.label[0]) for n in view.labelled() if n.address not in after)]
     if listed != after and first is not None:
         typed += [steps.SetEnv("Deployment", CENTRAL, "NODE_IPS", after), steps.Scale(CENTRAL, len(after))]
@@ -532,7 +533,7 @@ def _finish(view: ClusterView, gone: tuple[str, ...], further: Further, copy: st
         "the databases have leaders again: addresses and labels are put right, and whoever is no member yet comes in"
     )
     checks = tuple(tls.SWITCHED.found(view)) if nodes else ()
-    return Plan("guarded", "recover", None, lookup.target(first), tuple(typed), order, notes, checks)
+    return Plan("guarded", "recover", None, lookup.target(counts or first), tuple(typed), order, notes, checks)
 
 
 def _converted(view: ClusterView, nodes: list[Node], further: Further) -> list[Step]:

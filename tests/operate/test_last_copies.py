@@ -211,6 +211,7 @@ def test_the_first_node_founds_no_cluster_again_while_a_removal_is_half_way(how,
     view = lab.view()
     plan = make(Wanted("guarded", verb, node), view, lab.files)
     assert not plan.refusals
+    assert Wanted.like(plan).node == node, "resume would build the databases from the copy that is given up"
     if how == "apply":
         run(lab, plan)
     elif how == "script":
