@@ -44,6 +44,15 @@ def test_every_plan_that_is_named_is_granted(situation: Callable[[], Situation])
             assert not refusals, f"{check.id}: {wanted.typed}: {refusals[0].id}: {refusals[0].seen}"
 
 
+@pytest.mark.parametrize("situation", BITES.values(), ids=BITES)
+def test_a_plan_is_named_in_place_of_its_commands(situation: Callable[[], Situation]) -> None:
+    """Beside a plan stand only commands that look. A plan after "or" is for somebody who wants something else."""
+    changes = re.compile(r"kubectl (label|scale|set|delete|patch|rollout resume)|cluster/kick|\b(mv|rm) ")
+    for check in diagnose(*situation()):
+        if re.search(r"ovnswap (plan|apply) \w+ (?!does it)", check.todo.partition("; or, if")[0] + " "):
+            assert not changes.search(" ".join((check.todo, *check.commands))), check.id
+
+
 @pytest.mark.parametrize(
     ("cluster", "todo"),
     [

@@ -71,8 +71,9 @@ def test_the_rows_of_a_second_cluster_are_counted_and_its_backup_is_named_when_a
     assert 0 < len(rows) <= int(count) <= len(rows) + 3, "and those that Kube-OVN writes"
     copies = json.loads(world.type("status", "-o", "json").out)["copies"]
     assert any(copy["name"].endswith(path) for copy in copies if copy["name"] and copy["database"] == "nb")
-    for node in NODES:
-        hurt(world, FaultKind.WIPE, node)
-    lab.scale("ovn-central", 0)
+    TROUBLES["scaled"](world, A, None)
     lab.sleep(60.0)
+    for node in NODES:
+        lab.machines.need(node).aside.clear()
+        hurt(world, FaultKind.WIPE, node)
     assert re.search(r"the newest of nb is \S+ovnnb_db", world.type("apply", "recover", *YES).err)

@@ -262,8 +262,7 @@ def _starts_anew(view: ClusterView, files: Files) -> Iterator[Check]:
             f"the {report.database} server on {name} has just started anew and leads only itself; {pair[0]} leads "
             f"{report.database}",
             "it has no data, and follows the leader once it has heard from it",
-            f"wait a minute, then look again; if it stays so, restart its pod ({kubectl.restart(view, name)}), or let "
-            f"it join again: ovnswap plan repair {name}",
+            f"wait a minute, then look again; if it stays so, let it join again: ovnswap plan repair {name}",
             (),
             (f"{report.database} status of {name}: {report.error}",),
             (host_told_by(view, report),),
