@@ -149,7 +149,8 @@ class LabJob:
         shell.programs = {**shell.programs, "gunzip": gunzip, "ovsdb-client": partial(restored, api.lab, pod)}
         work = api.containers.run(shell, list(command), Streams(printed.extend, complained.extend, read))
         try:
-            work.send(None)
+            while work.send(None) is None:  # a loop lets others go on
+                pass
         except StopIteration as end:
             code = end.value
         else:

@@ -215,7 +215,8 @@ def test_why_there_is_no_copy_is_said():
     assert living.seen == f"--gone {A}: {A} can be reached, and nobody else has a copy of nb and sb"
     assert living.todo == f"the same without --gone {A}"
     waits = asked(replace(view, nodes=away), (B,), ())
-    assert waits.todo == f"start {C}, and look again; where a disk is lost for good: the same with --gone {C}"
+    typed = f"ovnswap apply recover --gone {B} --gone {C}"
+    assert waits.todo == f"start {C}, and look again; where a disk is lost for good: {typed}"
     nothing = asked(replace(view, nodes=away), (B, C), ())
     assert nothing.seen == "no copy of nb and sb is left on any node that can be reached"
     assert 'NODE_IPS="172.18.0.3"; kubectl scale' in nothing.todo
