@@ -73,7 +73,7 @@ def test_the_rows_of_a_second_cluster_are_counted_and_its_backup_is_named_when_a
     assert any(copy["name"].endswith(path) for copy in copies if copy["name"] and copy["database"] == "nb")
     TROUBLES["scaled"](world, A, None)
     lab.sleep(60.0)
-    for node in NODES:
-        lab.machines.need(node).aside.clear()
-        hurt(world, FaultKind.WIPE, node)
-    assert re.search(r"the newest of nb is \S+ovnnb_db", world.type("apply", "recover", *YES).err)
+    hurt(world, FaultKind.WIPE, B, C)
+    hurt(world, FaultKind.NODE_DOWN, A)
+    lab.sleep(60.0)
+    assert re.search(r"the newest of nb is \S+ovnnb_db", world.type("apply", "recover", "--gone", A, *YES).err)
