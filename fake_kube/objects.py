@@ -70,7 +70,7 @@ class Tolerance(Enum):
 
 @dataclass(frozen=True, slots=True)
 class ProbeSpec:
-    """An exec probe. Seconds, except ``failures`` (failureThreshold)."""
+    """A probe. Seconds, except ``failures`` (failureThreshold)."""
 
     period: float = 15.0
     failures: int = 3

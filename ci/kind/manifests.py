@@ -66,6 +66,7 @@ def for_the_lab(workload: Object, minor: int) -> Object:
         return workload
     container["command"] = ["bash", "/kube-ovn/start-client.sh", "nb" if workload["kind"] == "Deployment" else "sb"]
     container["resources"] = {"requests": {"cpu": "10m", "memory": "16Mi"}}
+    container["readinessProbe"].pop("httpGet", None)
     container["readinessProbe"]["exec"] = {"command": ["true"]}
     container.pop("volumeMounts", None)
     spec.pop("volumes", None)

@@ -106,8 +106,13 @@ spec:
           env:
             - {name: OWN, valueFrom: {fieldRef: {fieldPath: metadata.namespace}}}
             - {name: WORD, valueFrom: {configMapKeyRef: {name: words, key: word}}}
+---
+apiVersion: apps/v1
+kind: Deployment
+metadata: {name: kube-ovn-controller, namespace: kube-system}
+spec: {template: {spec: {containers: [{name: kube-ovn-controller, readinessProbe: {httpGet: {port: 10660}}}]}}}
 """
-"""Without its namespace, as `helm template` prints it."""
+"""Without its namespace, as `helm template` prints it. Operators apply Kube-OVN's probes over those of the lab."""
 
 Runs = Callable[..., Ran]
 
