@@ -202,7 +202,7 @@ def _reason(view: ClusterView, old: Node | None, new: Node | None, best: Found) 
     if not _alive(view, old):
         why = "a newcomer beside it would only raise the majority" if new else "its pod would block the rollout"
         return f"{'remove' if new else 'kick'} first: {old.name} is not alive in both databases, and {why}"
-    voters = best.change.after.bit_count() + 1
+    voters = max(best.change.after.bit_count(), 1) + 1  # the removal of the only member is refused
     spare, without = margin(voters, voters), margin(voters - 1, voters - 1)
     tolerated = f"{voters} servers tolerate {spare} failure{'s' * (spare != 1)}"
     if [verb for verb in best.verbs if verb in (Verb.KICK_SB, Verb.ROLL)][-1:] != [Verb.ROLL]:

@@ -45,3 +45,7 @@ def test_what_can_not_be_undone_says_so(tmp_path: Path) -> None:
     assert ovnswap("plan", "recover", *begun, *SIM, "-f", str(path)).exit_code == 0
     page = path.read_text(encoding="utf-8")
     assert "- There is none: what was begun is finished by `ovnswap resume`" in page
+
+
+def test_the_only_member_is_not_removed() -> None:
+    assert ovnswap("plan", "remove", "kube-ovn-control-plane", "--members", "1", "-o", "md").exit_code == 3
