@@ -5,8 +5,8 @@ from __future__ import annotations
 from pathlib import Path
 
 import pytest
-from support_api_server import api_server
 from support_cluster import Operators
+from support_door import RECENT
 
 from harness import executors
 from harness.cluster.spec import ClusterSpec
@@ -15,7 +15,6 @@ from harness.cluster.spec import ClusterSpec
 @pytest.fixture
 def operators(tmp_path: Path, monkeypatch: pytest.MonkeyPatch):
     """Three members and a spare, and people who work on them."""
-    lab = executors.create("sim", ClusterSpec(members=3, spares=1))
-    with api_server() as server:
-        yield Operators(lab, server, tmp_path, monkeypatch)
+    lab = executors.create("sim", ClusterSpec(members=3, spares=1, versions=RECENT))
+    yield Operators(lab, tmp_path, monkeypatch)
     lab.close()

@@ -1,6 +1,6 @@
 """Replacements on real ovsdb-servers, killed by SIGKILL again and again and taken up from another directory.
 
-    PYTHONPATH=.:tests/unit:tests/collect:tests/operate python tests/operate/killed_runs.py 100 SEED    # 100 kills
+    PYTHONPATH=.:tests/operate python tests/operate/killed_runs.py 100 SEED    # 100 kills
 
 Each command is a process of its own that works through a kubeconfig. Every few kills two commands are typed at once.
 """
@@ -15,18 +15,16 @@ import signal
 import sys
 import tempfile
 import time
-import traceback
 from collections import Counter
+from contextlib import closing
 from pathlib import Path
 from typing import Any
-
-from support_api_server import UID, kubeconfig
-from support_lab_server import LabServer, lab_server
 
 from harness import executors
 from harness.cluster import DATABASES, ClusterView, health
 from harness.cluster.spec import ClusterSpec
 from harness.errors import ExitCode
+from harness.lab_api.server import NAME, ApiServer
 
 ROOT = Path(__file__).parents[2]
 SCALE = float(os.environ.get("SCALE", "0.1"))
@@ -81,10 +79,11 @@ def run_command(place: Path, env: dict[str, str], words: list[str]) -> None:
 class Typist:
     """Types commands at the cluster, each time in a new directory with a state of its own."""
 
-    def __init__(self, config: Path, folder: Path) -> None:
+    def __init__(self, server: ApiServer, folder: Path) -> None:
         self._folder = folder
         self._count = 0
-        named = {"CONTEXT": "lab", "ALLOW_CLUSTER": UID, "KUBECONFIG": str(config), "BACKEND": "kube"}
+        server.write_kubeconfig(config := folder / "config")
+        named = {"CONTEXT": NAME, "ALLOW_CLUSTER": server.identity(), "KUBECONFIG": str(config), "BACKEND": "kube"}
         self._env = {f"OVNSWAP_{key}": value for key, value in named.items()}
 
     def begin(self, *words: str) -> Run:
@@ -161,24 +160,18 @@ def swap(typist: Typist, old: str, new: str, chance: random.Random, most: int, t
         time.sleep(2)
 
 
-def check(server: LabServer, gone: str) -> None:
+def check(server: ApiServer, gone: str) -> None:
     def in_order() -> ClusterView | None:
-        view = server.lab.view()
+        view = server.cluster.view()
         return None if health.all_problems(view) else view
 
-    view = server.lab.wait(in_order, 300, "order")
+    view = server.cluster.wait(in_order, 300, "order")
     away = view.node(gone)
     assert away is not None
     for database in DATABASES:
         hosts = health.member_hosts(view, database)
         assert len(hosts) == 3
         assert away.address not in hosts
-
-
-def say_what_is_wrong(_request: Any, client: Any) -> None:
-    """Whoever is killed leaves broken connections and half requests behind; anything else is a fault of ours."""
-    if not isinstance(sys.exc_info()[1], ConnectionError | json.JSONDecodeError):
-        print(f"request of {client}: {traceback.format_exc()}", flush=True)
 
 
 def show_logs(lab: Any) -> None:
@@ -194,9 +187,8 @@ def main() -> None:
     executors.load("ovsdb")
     lab = executors.create("ovsdb", ClusterSpec(members=3, spares=1, time_scale=SCALE))
     try:
-        with tempfile.TemporaryDirectory() as folder, lab_server(lab) as server:
-            server._http.handle_error = say_what_is_wrong
-            typist = Typist(kubeconfig(Path(folder) / "config", server.url), Path(folder))
+        with tempfile.TemporaryDirectory() as folder, closing(ApiServer(lab)) as server:
+            typist = Typist(server, Path(folder))
             client = lab.client()
             client.start()
             names = [node.name for node in lab.view().nodes]

@@ -5,6 +5,7 @@ The lab's own API server answers its requests, and the programs of the lab's con
 
 from __future__ import annotations
 
+import copy
 import gzip
 import json
 import re
@@ -32,7 +33,9 @@ from harness.executors.kube import api as kube_api
 from harness.executors.kube import discovery, executor, lease, node_directory, ovsdb_commands, pod_exec
 from harness.executors.kube.pod_exec import ExecResult, Verdict
 from harness.executors.sim.executor import SimulatedExecutor
+from harness.lab_api.access import Access
 
+USER = "operator@example.org"
 RECENT = Versions((1, 30), "v1.13.15", "3.1")
 
 BEGAN = 1_767_225_600.0
@@ -63,8 +66,13 @@ class LabApi(kube_api.Api):
         self.objects = Objects(lab, self.times)
         self.containers = Containers(lab, self.times)
         self._requests = Requests(self.objects)
+        self._access = Access(lab.kube.store, USER)
         self.takes: dict[str, float] = {}
         """Seconds until commands in the pods of a node are answered."""
+
+    def another(self) -> LabApi:
+        """The connection of another command to the same server."""
+        return copy.copy(self)
 
     def server_now(self) -> datetime:
         return datetime.fromtimestamp(self.times.now(), UTC)
@@ -77,6 +85,9 @@ class LabApi(kube_api.Api):
         assert match is not None, method
         verb, noun = match.groups()
         kind = next(one for one in self.objects.resources if one.kind.lower() == noun.replace("_", ""))
+        if kind.kind.endswith("Review"):
+            user = self._access.user(f"Bearer {self._access.token}")
+            return {"status": self._access.review(user, kind, args[0].get("spec", {}))}
         rest = list(args)
         name = rest.pop(0) if verb in ("read", "patch", "delete", "replace") else ""
         namespace = rest.pop(0) if "_namespaced_" in method else ""
@@ -165,11 +176,12 @@ class LabJob:
 
 
 class Renewals:
-    """Stands where the thread does that renews the Lease: the lab's clock wakes it."""
+    """Stands where the thread does that renews the Lease: the lab's clock wakes it, and so does a new step."""
 
     def __init__(self, lab: SimulatedExecutor, target: Any, **_: object) -> None:
         self._lab = lab
         self._lock: lease.Lock = target.__self__
+        self._lock._wake = SimpleNamespace(set=self._lock._renew)  # type: ignore[assignment]
 
     def start(self) -> None:
         self._lab.kube.clock.call_later(lease.RENEW, self._renew)
@@ -180,16 +192,21 @@ class Renewals:
             self.start()
 
 
-def through_the_door(
-    lab: SimulatedExecutor, backups: Path, monkeypatch: pytest.MonkeyPatch
-) -> executor.KubernetesExecutor:
-    """``lab`` as the executor for real clusters sees it, with the cluster's lock."""
+def in_lab_time(lab: SimulatedExecutor, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The code for real clusters gets the lab's clock."""
     clock = SimpleNamespace(sleep=lab.sleep, monotonic=lab.now, time_ns=lambda: round((BEGAN + lab.kube.now()) * 1e9))
     for module in (executor, node_directory, kube_api):
         monkeypatch.setattr(module, "time", clock)
     parts = {name: getattr(threading, name) for name in ("Event", "Lock")}
     monkeypatch.setattr(lease, "threading", SimpleNamespace(**parts, Thread=partial(Renewals, lab)))
     monkeypatch.setattr(lease, "_elapsed", lab.now)
+
+
+def through_the_door(
+    lab: SimulatedExecutor, backups: Path, monkeypatch: pytest.MonkeyPatch
+) -> executor.KubernetesExecutor:
+    """``lab`` as the executor for real clusters sees it, with the cluster's lock."""
+    in_lab_time(lab, monkeypatch)
     for module in (pod_exec, ovsdb_commands):
         monkeypatch.setattr(module, "Job", LabJob)
     api = LabApi(lab)

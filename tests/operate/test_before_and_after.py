@@ -8,7 +8,6 @@ import re
 from pathlib import Path
 
 import pytest
-from support_api_server import UID
 from support_cli import LEAVER, SIM, TEXT, complaint, ovnswap
 from support_cluster import Operators
 
@@ -83,12 +82,12 @@ def test_a_saved_plan_names_the_cluster_by_its_uid_and_an_old_one_opens_without(
     path = tmp_path / "plan.json"
     operators.type("plan", *REPLACE, "-f", str(path))
     plan = json.loads(path.read_text())
-    assert plan["cluster"]["uid"] == UID
+    assert plan["cluster"]["uid"] == operators.uid
     path.write_text(json.dumps({**plan, "cluster": {**plan["cluster"], "uid": "another"}}), encoding="utf-8")
     for command in (("apply", str(path), "--yes"), ("guide", str(path))):
         result = operators.type(*command)
         assert result.exit_code == ExitCode.STALE, result.output
-        assert f"the plan is for cluster another, and this is {UID}" in complaint(result)
+        assert f"the plan is for cluster another, and this is {operators.uid}" in complaint(result)
     refused = operators.type("check", str(path))
     assert refused.exit_code == ExitCode.REFUSED
     assert "the plan is for cluster another" in refused.stdout
@@ -143,7 +142,7 @@ def test_verify_after_a_run_and_after_somebody_has_changed_it(operators: Operato
 
 
 def test_verify_in_the_middle_of_a_run_has_one_way_out(operators: Operators) -> None:
-    assert operators.type("apply", *REPLACE, "--yes", "--until", "13").exit_code == ExitCode.STOPPED_SAFE
+    assert operators.type("apply", *REPLACE, "--yes", "--until", "roll pod 1 of").exit_code == ExitCode.STOPPED_SAFE
     found = operators.type("verify")
     assert found.exit_code == ExitCode.FAILED
     assert "it is not done -> ovnswap resume" in " ".join(found.stdout.split())

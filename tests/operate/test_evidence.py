@@ -10,6 +10,7 @@ import pytest
 from support_api_server import api_server, kubeconfig
 from support_cli import LEAVER, SIM, ovnswap
 from support_cluster import Operators
+from support_door import USER
 
 from harness.errors import ExitCode
 from harness.executors.kube.api import Api, connect
@@ -20,7 +21,6 @@ REVIEW = "/apis/authentication.k8s.io/v1/selfsubjectreviews"
 
 
 def test_a_run_keeps_who_made_it_and_what_the_servers_said(operators: Operators, tmp_path: Path) -> None:
-    operators.lab.identity = lambda: "oidc:wang@example.org"  # type: ignore[attr-defined, method-assign]
     path, page = tmp_path / "journal.jsonl", tmp_path / "run.html"
     done = operators.type("apply", "remove", LEAVER, "--yes", "--journal", str(path))
     assert done.exit_code == ExitCode.OK, done.output
@@ -31,7 +31,7 @@ def test_a_run_keeps_who_made_it_and_what_the_servers_said(operators: Operators,
     assert "172.18.0.4" not in said["after", "sb", "kube-ovn-control-plane"]
 
     told = ovnswap("history", str(path), "--report", str(page))
-    assert "\nas:      oidc:wang@example.org\n" in told.stdout
+    assert f"\nas:      {USER}\n" in told.stdout
     (copy, checksum) = re.search(r"(?m)^nb: +(\S+), sha256 (\w{64}), with all entries up to \d+$", told.stdout).groups()  # type: ignore[union-attr]
     assert hashlib.sha256(Path(copy).read_bytes()).hexdigest() == checksum
     html = page.read_text()

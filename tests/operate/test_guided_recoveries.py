@@ -7,8 +7,8 @@ from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
-from support_api_server import api_server
 from support_cluster import Operators
+from support_door import RECENT
 
 from harness import executors
 from harness.cluster import health
@@ -27,12 +27,12 @@ def in_trouble(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Call
     with ExitStack() as undo:
 
         def make(*wrong: tuple[str, str]) -> Operators:
-            spec = ClusterSpec(members=3, spares=1, begin=wrong)
+            spec = ClusterSpec(members=3, spares=1, begin=wrong, versions=RECENT)
             lab = executors.create("sim", spec)
             undo.callback(lab.close)
             begin(lab, spec)
             assert health.all_problems(lab.view())
-            return Operators(lab, undo.enter_context(api_server()), tmp_path, monkeypatch)
+            return Operators(lab, tmp_path, monkeypatch)
 
         yield make
 
@@ -61,7 +61,7 @@ def test_a_recovery_is_checked_and_guided(
 
 def test_a_recovery_that_was_cut_off_offers_no_way_back(in_trouble: Callable[..., Operators]) -> None:
     operators = in_trouble(*LOST)
-    operators.killed_at(8, "apply", *RECOVER, "--yes")
+    operators.killed_at("found sb anew", "apply", *RECOVER, "--yes")
     told = operators.type("status").stdout
     assert "next: ovnswap resume" in told
     assert "abort --back" not in told

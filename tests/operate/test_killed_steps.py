@@ -8,6 +8,7 @@ step; other runs take a sample. ``--ovn-report DIR`` leaves the kills of each ru
 from __future__ import annotations
 
 import json
+import re
 import time
 from collections import Counter
 from contextlib import closing
@@ -15,15 +16,16 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from killed_runs import AGAIN, PATIENCE, Run, Typist, said, say_what_is_wrong, show_logs
-from support_api_server import Answer, kubeconfig
-from support_lab_server import LabServer
+from killed_runs import AGAIN, PATIENCE, Run, Typist, said, show_logs
 
 from harness import executors
 from harness.cluster import CENTRAL, DATABASES, Database, health
 from harness.cluster.spec import ClusterSpec
+from harness.console.requests import Asked
+from harness.console.shell import Shell, Streams
 from harness.errors import ExitCode, NothingToDo
-from harness.executor import LabExecutor, Reply
+from harness.executor import LabExecutor
+from harness.lab_api.server import ApiServer
 from harness.procedures.wanted import Wanted, make
 from harness.runner.runner import TAKEN_ON
 
@@ -49,6 +51,9 @@ BEGUN, SENT = "begun", "sent"
 """When a step is in the journal; when its first change is carried out and the answer never arrives. A step that has
 changed nothing is over by then."""
 
+CHANGE = re.compile(r"(PATCH|DELETE) (?!.*/ovnswap-files-)|exec .*(cluster/kick|transfer-leadership|aside-)", re.DOTALL)
+"""A request that changes the cluster: no renewal of the lock, no look, and no write of the run's client."""
+
 
 def last_step(path: Path) -> tuple[str, str]:
     """The last step that a journal has as begun, and what became of it ("" if it is under way)."""
@@ -60,31 +65,35 @@ def last_step(path: Path) -> tuple[str, str]:
     return json.dumps(begun["step"]), events[-1]["event"] if events[-1] is not begun else ""
 
 
-class KillingServer(LabServer):
-    """Kills the command ``victim`` when it has asked for a change in one of ``steps``, which is carried out all the
-    same. Remembers kicks with their answers, and all pods of ovn-central that had a node."""
+class KillingServer(ApiServer):
+    """Kills the command ``victim`` when a change that it has asked for in one of ``steps`` is carried out, before it
+    gets the answer. Remembers all changes, kicks with their answers, and all pods of ovn-central that had a node."""
 
     def __init__(self, lab: LabExecutor) -> None:
         super().__init__(lab)
         self.victim: Run | None = None
         self.steps: set[str] = set()
-        self.kicks: list[tuple[Database, str, Reply]] = []
+        self.acts: list[str] = []
+        self.kicks: list[tuple[Database, str]] = []
         self.pods: set[str] = set()
+        self.after_change = self._changed_by
+        self._run_in_pod, self._containers.run = self._containers.run, self._overheard
 
-    def _act(self, words: str) -> None:
-        super()._act(words)
-        if self.victim is not None and last_step(self.victim[1])[0] in self.steps:
-            self.victim[0].kill()
+    def _changed_by(self, asked: Asked) -> None:
+        self.pods.update(pod.name for pod in self.cluster.kube.pods_of(CENTRAL) if pod.node is not None)
+        if CHANGE.match(asked.what):
+            self.acts.append(asked.what)
+            if self.victim is not None and last_step(self.victim[1])[0] in self.steps:
+                self.victim[0].kill()
 
-    def _appctl(self, node: str, database: Database, command: list[str]) -> Reply:
-        reply = super()._appctl(node, database, command)
-        if "cluster/kick" in command:
-            self.kicks.append((database, command[-1], reply))
-        return reply
-
-    def _stored(self, *request: Any) -> Answer:
-        self.pods.update(pod.name for pod in self.lab.kube.pods_of(CENTRAL) if pod.node is not None)
-        return super()._stored(*request)
+    async def _overheard(self, shell: Shell, words: list[str], streams: Streams) -> int | None:
+        if "cluster/kick" not in words:
+            return await self._run_in_pod(shell, words, streams)
+        answer = bytearray()
+        code = await self._run_in_pod(shell, words, Streams(answer.extend, answer.extend, streams.read))
+        self.kicks.append((next(one for one in DATABASES if one.schema in words), answer.decode()))
+        (streams.err if code else streams.out)(bytes(answer))
+        return code
 
 
 def kill_within(server: KillingServer, run: Run, steps: set[str], moment: str) -> str:
@@ -111,7 +120,6 @@ def test_resume_goes_on_from_each_step(procedure: str, moment: str, part: int, t
     executors.load("ovsdb")
     lab = executors.create("ovsdb", ClusterSpec(members, spares=4 - members))
     with closing(lab), closing(KillingServer(lab)) as server:
-        server._http.handle_error = say_what_is_wrong  # type: ignore[method-assign]
         plan = make(wanted, lab.view(), lab.files)
         steps = [json.dumps(step.as_dict()) for step in plan.steps]
         client = lab.client()
@@ -119,7 +127,7 @@ def test_resume_goes_on_from_each_step(procedure: str, moment: str, part: int, t
         kills: list[str] = []
         codes: list[int] = []
         try:
-            typist = Typist(kubeconfig(tmp_path / "config", server.url), tmp_path)
+            typist = Typist(server, tmp_path)
             work(typist, server, wanted, set(steps[part::RUNS]), moment, kills, codes)
             assert kills, "no command was killed"
             lab.wait(lambda: not health.all_problems(lab.view()), 300, "order")
@@ -168,15 +176,15 @@ def work(
 
 def check(server: KillingServer, after: tuple[str, ...], history: Any) -> None:
     """Everything that was acknowledged is on every member, and nothing was done twice."""
-    view = server.lab.view()
+    view = server.cluster.view()
     addresses = {node.address for node in view.nodes if node.name in after}
     for database in DATABASES:
         assert set(health.member_hosts(view, database)) == addresses
         for name in after:
-            have = server.lab.rows(database, name)
+            have = server.cluster.rows(database, name)
             assert have is not None
             assert not set(history.acknowledged(database)) - have, f"{database} on {name} has lost rows"
-    taken = Counter(database for database, _, reply in server.kicks if reply.text.startswith(TAKEN_ON))
+    taken = Counter(database for database, answer in server.kicks if answer.startswith(TAKEN_ON))
     assert all(times == 1 for times in taken.values()), server.kicks
-    deleted = Counter(act for act in server.acts if act.startswith("delete "))
+    deleted = Counter(act for act in server.acts if act.startswith("DELETE "))
     assert all(times == 1 for times in deleted.values()), deleted

@@ -17,10 +17,11 @@ from harness.errors import BadInput, ExitCode, OvnswapError
 from harness.procedures.wanted import Wanted, make
 from harness.report.durations import UNKNOWN, durations
 from harness.runner.cluster_writes import ClusterWrites
-from harness.steps import DrainNode, RollNextPod
 
 FIRST, OLD, THIRD, SPARE = (f"kube-ovn-control-plane{number}" for number in ("", 2, 3, 4))
 REPLACE = ("apply", "replace", OLD, "--with", SPARE, "--yes")
+CUT_OFF = ["label ", "await kube-ovn-controller", "confirm NODE_IPS", "from sb", "roll pod 2 of", "restart ovs-ovn"]
+"""The steps at which a replacement is killed."""
 
 
 def members(operators: Operators) -> set[str]:
@@ -31,8 +32,8 @@ def members(operators: Operators) -> set[str]:
     return {node.name for node in view.nodes if node.address in hosts}
 
 
-@pytest.mark.parametrize("step", [7, 12, 14, 16, 20, 30])
-def test_a_run_that_was_killed_is_finished_by_resume(operators: Operators, step: int) -> None:
+@pytest.mark.parametrize("step", CUT_OFF)
+def test_a_run_that_was_killed_is_finished_by_resume(operators: Operators, step: str) -> None:
     operators.killed_at(step, *REPLACE)
     told = operators.type("status").stdout
     assert told.startswith(f"a change is half-way: replace {OLD} with {SPARE}, run kube-")
@@ -45,8 +46,8 @@ def test_a_run_that_was_killed_is_finished_by_resume(operators: Operators, step:
     assert operators.type("resume", "--yes").exit_code == ExitCode.USAGE
 
 
-@pytest.mark.parametrize("step", [7, 12, 14, 16, 20, 30])
-def test_it_is_undone_by_abort_back(operators: Operators, step: int) -> None:
+@pytest.mark.parametrize("step", CUT_OFF)
+def test_it_is_undone_by_abort_back(operators: Operators, step: str) -> None:
     operators.killed_at(step, *REPLACE)
     undone = operators.type("abort", "--back", "--yes")
     assert undone.exit_code == ExitCode.OK, undone.output
@@ -54,7 +55,7 @@ def test_it_is_undone_by_abort_back(operators: Operators, step: int) -> None:
 
 
 def test_abort_brings_it_to_a_safe_point_and_not_further(operators: Operators) -> None:
-    operators.killed_at(16, *REPLACE)  # nb has let the node go, sb has not
+    operators.killed_at("from sb", *REPLACE)  # nb has let the node go, sb has not
     stopped = operators.type("abort", "--yes")
     assert stopped.exit_code == ExitCode.OK, stopped.output
     assert "it stops as soon as the cluster may be left as it is." in stopped.stderr
@@ -64,7 +65,7 @@ def test_abort_brings_it_to_a_safe_point_and_not_further(operators: Operators) -
 
 
 def test_abort_has_nothing_to_ask_where_the_cluster_may_be_left(operators: Operators) -> None:
-    operators.killed_at(8, *REPLACE)
+    operators.killed_at("scale ovn-central to 4", *REPLACE)
     stopped = operators.type("abort")
     assert stopped.exit_code == ExitCode.OK, stopped.output
     assert "#   TOLERATES" not in stopped.output
@@ -74,7 +75,7 @@ def test_abort_has_nothing_to_ask_where_the_cluster_may_be_left(operators: Opera
 
 
 def test_a_member_that_is_down_is_to_be_started_before_the_run_goes_on(operators: Operators) -> None:
-    operators.killed_at(12, *REPLACE)
+    operators.killed_at("await kube-ovn-controller", *REPLACE)
     lab = operators.lab
     lab.inject(Fault(FaultKind.NODE_DOWN, (THIRD,)))
     lab.wait(lambda: not lab.view().node(THIRD).ready, 120, "the node to be NotReady")
@@ -86,7 +87,7 @@ def test_a_member_that_is_down_is_to_be_started_before_the_run_goes_on(operators
 
 
 def test_a_command_of_somebody_else_that_is_refused_leaves_the_run_on_record(operators: Operators) -> None:
-    operators.killed_at(14, *REPLACE)
+    operators.killed_at("confirm NODE_IPS", *REPLACE)
     refused = operators.type("apply", "add", SPARE, "--yes")
     assert refused.exit_code == ExitCode.REFUSED
     assert "next: ovnswap resume" in operators.type("status").stdout
@@ -95,9 +96,7 @@ def test_a_command_of_somebody_else_that_is_refused_leaves_the_run_on_record(ope
 
 def test_a_node_that_was_to_leave_kubernetes_still_leaves_it(operators: Operators) -> None:
     lab = operators.lab
-    plan = make(Wanted("guarded", "remove", OLD, from_kubernetes=True), lab.view(), lab.files)
-    drain = next(number for number, step in enumerate(plan.steps, 1) if isinstance(step, DrainNode))
-    operators.killed_at(drain, "apply", "remove", OLD, "--from-kubernetes", "--yes")
+    operators.killed_at("drain", "apply", "remove", OLD, "--from-kubernetes", "--yes")
     lab.inject(Fault(FaultKind.NODE_DOWN, (OLD,)))
     lab.wait(lambda: not lab.view().node(OLD).ready, 120, "the node to be NotReady")
     guided = operators.type("guide", "remove", OLD, "--from-kubernetes", stdin="q\n")
@@ -122,9 +121,7 @@ def test_a_run_that_could_not_begin_leaves_nothing_to_resume(
 
 def test_files_of_a_newcomer_that_has_come_in_are_not_said_to_go(operators: Operators) -> None:
     lab = operators.lab
-    plan = make(Wanted("guarded", "replace", OLD, SPARE), lab.view(), lab.files)
-    rolled = [number for number, step in enumerate(plan.steps, 1) if isinstance(step, RollNextPod)]
-    operators.killed_at(rolled[1], *REPLACE)
+    operators.killed_at("roll pod 2 of", *REPLACE)
     assert lab.files(SPARE).databases
     done = operators.type("resume", "--yes")
     assert done.exit_code == ExitCode.OK, done.output
@@ -136,9 +133,7 @@ def test_a_rollout_that_nobody_holds_takes_the_node_away_while_the_plan_is_read(
 ) -> None:
     """The run was killed when it had just let the rollout go, so nobody held it again before the last pod."""
     lab = operators.lab
-    plan = make(Wanted("guarded", "remove", OLD), lab.view(), lab.files)
-    rolled = [number for number, step in enumerate(plan.steps, 1) if isinstance(step, RollNextPod)]
-    operators.killed_at(rolled[1], "apply", "remove", OLD, "--yes")
+    operators.killed_at("roll pod 2 of", "apply", "remove", OLD, "--yes")
     lab.resume(CENTRAL)
     lab.wait(lambda: len(rollout_order.outdated(lab.view(), lab.view().workload(CENTRAL))) == 1, 300, "both others")
     lab.wait(lambda: not health.all_problems(lab.view()), 300, "the pod before the last")
@@ -169,7 +164,9 @@ def test_a_repair_is_finished_and_not_undone() -> None:
 
 
 def test_no_time_is_told_for_a_rest_that_the_simulator_can_not_begin_with(operators: Operators) -> None:
-    operators.killed_at(22, *REPLACE)  # the members are changed, and the clients' pods still have to restart
+    operators.killed_at(
+        "resume ovn-central", *REPLACE
+    )  # only the clients' pods still have to restart
     view = operators.lab.view()
     plan = make(Wanted("guarded", "replace", OLD, SPARE), view, operators.lab.files)
     assert durations(plan, view) == UNKNOWN
@@ -182,14 +179,14 @@ def test_a_machine_that_is_gone_does_not_come_back_by_abort() -> None:
     assert ways_on(record) == "ovnswap resume goes on"
 
 
-def killed_on_the_way_back(operators: Operators, step: int) -> None:
-    operators.killed_at(16, *REPLACE)
+def killed_on_the_way_back(operators: Operators, step: str) -> None:
+    operators.killed_at("from sb", *REPLACE)
     operators.killed_at(step, "abort", "--back", "--yes")
 
 
 def test_a_way_back_that_was_cut_off_is_finished_by_the_same_command(operators: Operators) -> None:
-    killed_on_the_way_back(operators, 14)
-    operators.killed_at(9, "resume", "--yes")  # it is still the way back
+    killed_on_the_way_back(operators, "roll pod")
+    operators.killed_at("back up sb", "resume", "--yes")  # it is still the way back
     done = operators.type("abort", "--back", "--yes")
     assert done.exit_code == ExitCode.OK, done.output
     assert "goes on with the way back: " in done.stderr
@@ -200,7 +197,7 @@ def test_there_is_no_way_back_to_a_node_that_is_down(operators: Operators) -> No
     lab = operators.lab
     lab.inject(Fault(FaultKind.NODE_DOWN, (OLD,)))
     lab.wait(lambda: not lab.view().node(OLD).ready, 120, "the node to be NotReady")
-    operators.killed_at(9, *REPLACE)
+    operators.killed_at("await a pod", *REPLACE)
     before = lab.view().node_ips, health.member_hosts(lab.view(), Database.NB)
     refused = operators.type("abort", "--back", "--yes")
     assert refused.exit_code == ExitCode.REFUSED, refused.output
@@ -211,7 +208,7 @@ def test_there_is_no_way_back_to_a_node_that_is_down(operators: Operators) -> No
 
 
 def test_what_a_refusal_offers_can_be_typed_with_resume(operators: Operators) -> None:
-    operators.killed_at(10, "apply", "add", SPARE, "--yes")
+    operators.killed_at("NODE_IPS of", "apply", "add", SPARE, "--yes")
     operators.lab.label_node(THIRD, "kube-ovn/role", None)  # somebody else has taken it
     refused = operators.type("resume", "--yes")
     assert refused.exit_code == ExitCode.REFUSED

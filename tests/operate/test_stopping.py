@@ -10,6 +10,7 @@ from types import SimpleNamespace
 import pytest
 from support_cli import LEAVER, SIM, complaint, ovnswap
 from support_cluster import Operators
+from support_steps import titles_of
 
 from harness.cluster import health
 from harness.commands import operate
@@ -19,6 +20,7 @@ from harness.procedures.wanted import Wanted, make
 
 SPARE = "kube-ovn-control-plane4"
 REPLACE = ("apply", "replace", LEAVER, "--with", SPARE)
+LISTED, FROM_NB, FROM_SB = "NODE_IPS of ovn-central", "remove 172.18.0.4 from nb", "remove 172.18.0.4 from sb"
 
 
 @pytest.fixture(autouse=True)
@@ -36,16 +38,22 @@ def _heeds_signals():
         signal.signal(number, handler)
 
 
-def stopped_after(text: str) -> int:
+def titles() -> list[str]:
+    return titles_of(*REPLACE[1:], *SIM)
+
+
+def stopped_after(text: str) -> str:
+    """The title of the last step that was done."""
     found = re.search(r"stopped after step (\d+) of", text)
     assert found is not None, text
-    return int(found[1])
+    return titles()[int(found[1]) - 1]
 
 
-@pytest.mark.parametrize(("until", "after"), [("10", 10), ("NODE_IPS of ovn-central", 10), ("15", 16), ("from nb", 16)])
-def test_until_a_step_and_on_to_the_next_safe_point(until: str, after: int) -> None:
+@pytest.mark.parametrize("by_number", [True, False])
+@pytest.mark.parametrize(("until", "after"), [(LISTED, LISTED), (FROM_NB, FROM_SB)])
+def test_until_a_step_and_on_to_the_next_safe_point(until: str, after: str, by_number: bool) -> None:
     """Between the two kicks a server is in one database alone."""
-    result = ovnswap(*REPLACE, *SIM, "--until", until)
+    result = ovnswap(*REPLACE, *SIM, "--until", str(titles().index(until) + 1) if by_number else until)
     assert result.exit_code == ExitCode.STOPPED_SAFE
     assert stopped_after(complaint(result)) == after
     assert "the cluster may be left like this" in complaint(result)
@@ -54,11 +62,8 @@ def test_until_a_step_and_on_to_the_next_safe_point(until: str, after: int) -> N
 
 def test_no_run_is_left_while_the_leaver_and_the_newcomer_could_lead_one_database_each(operators: Operators) -> None:
     """Nothing would get from nb to sb, until somebody comes back."""
-    plan = make(Wanted("guarded", "replace", LEAVER, SPARE), operators.lab.view(), operators.lab.files)
-    titles = [step.title for step in plan.steps]
-    rolled, removed = titles.index("roll pod 1 of 4") + 1, titles.index("remove 172.18.0.4 from sb") + 1
-    assert stopped_after(complaint(ovnswap(*REPLACE, *SIM, "--until", str(rolled)))) == removed
-    operators.killed_at(rolled + 1, *REPLACE, "--yes")
+    assert stopped_after(complaint(ovnswap(*REPLACE, *SIM, "--until", "roll pod 1 of"))) == FROM_SB
+    operators.killed_at("confirm NODE_IPS", *REPLACE, "--yes")
     assert operators.type("abort", "--yes").exit_code == ExitCode.OK
     assert "172.18.0.4" not in health.all_member_hosts(operators.lab.view())
 
@@ -66,7 +71,7 @@ def test_no_run_is_left_while_the_leaver_and_the_newcomer_could_lead_one_databas
 def test_a_step_that_does_not_exist_is_refused_before_anything_is_done() -> None:
     result = ovnswap(*REPLACE, *SIM, "--until", "99")
     assert result.exit_code == ExitCode.USAGE
-    assert "the plan has no such step -> a number from 1 to 31" in complaint(result)
+    assert f"the plan has no such step -> a number from 1 to {len(titles())}" in complaint(result)
 
 
 def test_a_write_that_waits_too_long_stops_it_but_not_without_a_leader() -> None:
@@ -95,33 +100,32 @@ def test_one_ctrl_c_goes_on_to_the_next_safe_point_and_says_how_far_it_is(
     operators: Operators, signals: tuple[signal.Signals, ...]
 ) -> None:
     """So does the end of a service, and of a session, which may send two signals."""
-    kick, waiting = operators.lab.kick, [*signals]
+    waiting = [*signals]
 
-    def interrupted(*words: object) -> object:
+    def interrupt() -> None:
         while waiting:
             os.kill(os.getpid(), waiting.pop(0))
-        return kick(*words)  # type: ignore[arg-type]
 
-    operators.lab.kick = interrupted  # type: ignore[method-assign, assignment]
+    operators.before("kick", interrupt)
     result = operators.type(*REPLACE, "--yes")
     assert result.exit_code == ExitCode.STOPPED_SAFE, result.output
-    assert "the next safe point is after step 16, remove 172.18.0.4 from sb (2 to go)" in result.stderr
+    assert f"the next safe point is after step {titles().index(FROM_SB) + 1}, {FROM_SB} (2 to go)" in result.stderr
 
 
 def test_two_stop_at_once(operators: Operators) -> None:
-    def twice(_workload: str) -> None:
-        os.kill(os.getpid(), signal.SIGINT)
-        os.kill(os.getpid(), signal.SIGINT)
+    waiting = [signal.SIGINT, signal.SIGINT]
 
-    pause = operators.lab.pause
-    operators.lab.pause = twice  # type: ignore[method-assign, assignment]
+    def twice() -> None:
+        while waiting:
+            os.kill(os.getpid(), waiting.pop())
+
+    operators.before("pause", twice)
     result = operators.type(*REPLACE, "--yes")
     assert result.exit_code == ExitCode.INTERRUPTED
-    assert "stopped after step 5 of 31" in complaint(result)
+    assert stopped_after(complaint(result)) == titles()[titles().index("pause ovn-central") - 1]
     assert re.search(
         r"-> ovnswap resume --context \S+ .* goes on from here, ovnswap abort --back --", complaint(result)
     )
-    operators.lab.pause = pause  # type: ignore[method-assign]
     resumed = operators.type("resume", "--yes")
     assert resumed.exit_code == 0, resumed.output
     assert "end:     in order" in resumed.stdout, "the advice leads to the end"
@@ -137,14 +141,12 @@ def test_another_name_is_no_consent(operators: Operators) -> None:
 
 def test_another_operator_lets_a_run_stop(operators: Operators) -> None:
     """The lock is looked at when it is renewed: here at each step."""
-    pause = operators.lab.pause
 
-    def asked(workload: str) -> None:
+    def asked() -> None:
         told = operators.type("abort")
         assert told.exit_code == ExitCode.OK, told.output
-        pause(workload)
 
-    operators.lab.pause = asked  # type: ignore[method-assign]
+    operators.before("pause", asked)
     result = operators.type(*REPLACE, "--yes")
     assert result.exit_code == ExitCode.STOPPED_SAFE, result.output
     assert "wants it" in complaint(result)

@@ -5,16 +5,17 @@ from __future__ import annotations
 import errno
 import json
 import os
-import time
+from datetime import timedelta
 from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
-from support_api_server import LEASE, UID
 from support_cli import LEAVER, complaint, ovnswap
-from support_cluster import Operators
+from support_cluster import LEASE, Operators
+from support_door import LabApi
 
 from harness.errors import ExitCode
+from harness.executors.kube import lease
 from harness.runner import journal
 
 SPARE = "kube-ovn-control-plane4"
@@ -34,8 +35,8 @@ def test_a_journal_of_the_first_release_opens_and_says_what_was_done() -> None:
 
 def test_a_run_goes_on_from_such_a_journal(operators: Operators) -> None:
     """The cluster remembers nothing, and nothing is to be seen there yet: the journal tells who was to be replaced."""
-    operators.killed_at(7, *REPLACE)
-    del operators.server.objects[LEASE]
+    operators.killed_at("label ", *REPLACE)
+    operators.lab.kube.store.delete(*LEASE)
     done = operators.type("resume", str(OLD), "--yes")
     assert done.exit_code == ExitCode.OK, done.output
     assert f"goes on with: replace {LEAVER} with {SPARE}" in done.stderr
@@ -43,11 +44,11 @@ def test_a_run_goes_on_from_such_a_journal(operators: Operators) -> None:
 
 def test_a_run_of_another_cluster_is_not_gone_on_with(operators: Operators, tmp_path: Path) -> None:
     path = tmp_path / "journal.jsonl"
-    assert operators.type(*REPLACE, "--until", "5", "--journal", str(path)).exit_code == ExitCode.STOPPED_SAFE
-    path.write_text(path.read_text().replace(f'"cluster": "{UID}"', '"cluster": "another"'))
+    assert operators.type(*REPLACE, "--until", "pause", "--journal", str(path)).exit_code == ExitCode.STOPPED_SAFE
+    path.write_text(path.read_text().replace(f'"cluster": "{operators.uid}"', '"cluster": "another"'))
     result = operators.type("resume", str(path), "--yes")
     assert result.exit_code == ExitCode.STALE
-    assert f"is of cluster another, and this is {UID} -> " in complaint(result)
+    assert f"is of cluster another, and this is {operators.uid} -> " in complaint(result)
 
 
 def test_a_journal_that_names_no_node_says_who_knows(operators: Operators, tmp_path: Path) -> None:
@@ -85,7 +86,7 @@ def test_a_disk_that_fills_up_stops_the_run_at_a_safe_point(
     write = os.write
 
     def full(file: int, data: bytes) -> int:
-        if b'"number": 13' in data:
+        if b'"RollNextPod", "number": 1' in data and b'"event": "step"' in data:
             raise OSError(errno.ENOSPC, "No space left on device")
         return write(file, data)
 
@@ -101,63 +102,46 @@ def test_a_disk_that_fills_up_stops_the_run_at_a_safe_point(
 def test_a_clock_that_jumps_disturbs_nobody(
     operators: Operators, monkeypatch: pytest.MonkeyPatch, seconds: float
 ) -> None:
-    ahead = [0.0]
-    clock = SimpleNamespace(time=lambda: time.time() + ahead[0], monotonic=time.monotonic, sleep=time.sleep)
-    monkeypatch.setattr("harness.executors.kube.api.time", clock)
-    pause = operators.lab.pause
-
-    def jump(workload: str) -> None:
-        ahead[0] = seconds
-        pause(workload)
-
-    operators.lab.pause = jump  # type: ignore[method-assign]
+    now = LabApi.server_now
+    jumped = lambda api: now(api) + timedelta(seconds=seconds)  # noqa: E731
+    operators.before("pause", lambda: monkeypatch.setattr(LabApi, "server_now", jumped))
     assert operators.type(*REPLACE).exit_code == ExitCode.OK
     assert "nobody holds the lock" in operators.type("lock", "show").stdout
 
 
 def test_a_machine_that_slept_has_lost_its_lock(operators: Operators, monkeypatch: pytest.MonkeyPatch) -> None:
     """A laptop is closed in the middle of a run, and a colleague takes the run over; then it is opened again."""
-    slept = [0.0]
-    monkeypatch.setattr("harness.executors.kube.lease._elapsed", lambda: time.monotonic() + slept[0])
-    pause = operators.lab.pause
 
-    def sleep(workload: str) -> None:
-        pause(workload)
-        held = operators.server.objects[LEASE]
-        held["metadata"]["annotations"]["ovnswap/run-id"] = "kube-colleague"
-        held["metadata"]["resourceVersion"] = "999999"  # a renewal that is under way meets a conflict
-        slept[0] = 3600.0
+    def sleep() -> None:
+        operators.edit_lock({"run-id": "kube-colleague"})
+        monkeypatch.setattr(lease, "_elapsed", lambda: operators.lab.now() + 3600.0)
 
-    operators.lab.pause = sleep  # type: ignore[method-assign]
-    result = operators.type(*REPLACE)
+    operators.before("set_env", sleep)
+    result = operators.type(*REPLACE, "--no-writes")
     assert result.exit_code == ExitCode.NEEDS_ATTENTION, result.output
     assert "this run has lost its lock" in complaint(result)
-    assert operators.lab.view().node_ips == ("172.18.0.3", "172.18.0.4", "172.18.0.5"), "the next step was not done"
+    assert operators.lab.view().node_ips == ("172.18.0.3", "172.18.0.4", "172.18.0.5"), "the change was not made"
 
 
 def test_two_at_once_and_one_of_them_does_nothing(operators: Operators) -> None:
-    pause = operators.lab.pause
     codes: list[int] = []
 
-    def meanwhile(workload: str) -> None:
+    def meanwhile() -> None:
         codes.append(operators.type("apply", "remove", LEAVER, "--yes").exit_code)
         assert operators.type("status", "-o", "wide").stdout.startswith(
             f"a run is under way: replace {LEAVER} with {SPARE}, by "
         )
-        pause(workload)
 
-    operators.lab.pause = meanwhile  # type: ignore[method-assign]
+    operators.before("pause", meanwhile)
     assert operators.type(*REPLACE).exit_code == ExitCode.OK
     assert set(codes) == {ExitCode.LOCKED}
 
 
 def test_another_machine_goes_on_when_the_lock_has_expired(operators: Operators) -> None:
-    operators.killed_at(14, *REPLACE)
-    lease = operators.server.objects[LEASE]
-    lease["metadata"]["annotations"]["ovnswap/host"] = "elsewhere"
+    operators.killed_at("confirm NODE_IPS", *REPLACE)
+    operators.edit_lock({"host": "elsewhere"})
     assert operators.type("resume", "--yes").exit_code == ExitCode.LOCKED
-    lease = operators.server.objects[LEASE]
-    lease["spec"] |= {"renewTime": "2026-01-01T00:00:00.000001Z", "leaseDurationSeconds": 1}
+    operators.lab.sleep(lease.TTL)
     assert operators.type("resume", "--yes").exit_code == ExitCode.OK
 
 
@@ -178,4 +162,4 @@ def test_an_edited_plan_is_refused(operators: Operators, tmp_path: Path) -> None
     result = operators.type("apply", str(path), "--yes")
     assert result.exit_code == ExitCode.USAGE
     assert "its steps do not fit its digest" in complaint(result)
-    assert operators.opened == operators.opened[:1], "the cluster was not even opened"
+    assert len(operators.opened) == 1, "the cluster was not even opened"
