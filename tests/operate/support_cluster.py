@@ -23,6 +23,7 @@ from harness.executors.kube import executor, lease, ovsdb_commands, pod_exec
 from harness.executors.kube.executor import KubernetesExecutor
 from harness.executors.kube.pod_exec import ExecResult, Verdict
 from harness.executors.sim.executor import SimulatedExecutor
+from harness.report.durations import UNKNOWN
 from harness.runner import Progress
 
 LEASE = "Lease", "kube-system", lease.NAME
@@ -72,6 +73,7 @@ class Operators:
         self._named += ("--kubeconfig", str(kubeconfig(folder / "config", "http://127.0.0.1:1")))
         in_lab_time(lab, monkeypatch)
         monkeypatch.setattr(executor, "Api", self._connect)
+        monkeypatch.setattr(operate, "durations", lambda *_: UNKNOWN)  # a rehearsal before each run would double it
         for module in (pod_exec, ovsdb_commands):
             monkeypatch.setattr(module, "Job", self._job)
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 from support_cli import LEAVER, PAGE, complaint, ovnswap
 from support_cluster import Operators
+from support_steps import number
 
 from harness.cluster import Database, health
 from harness.errors import ExitCode
@@ -48,9 +49,10 @@ def test_it_is_typed_by_hand_and_looked_at(operators: Operators, monkeypatch: py
     result = operators.type(*REMOVE)
     assert result.exit_code == ExitCode.OK, result.output
     assert result.stderr.count("not done yet: ") == 2
-    assert f"step 7 of {len(plan.steps)}: unlabel {LEAVER}" in result.stderr
+    at = number([step.title for step in plan.steps], "unlabel")
+    assert f"step {at} of {len(plan.steps)}: unlabel {LEAVER}" in result.stderr
     assert f"kubectl label node {LEAVER} kube-ovn/role-" in result.stderr
-    assert f"step 8 of {len(plan.steps)}: NODE_IPS of ovn-central" in result.stderr
+    assert f"step {at + 1} of {len(plan.steps)}: NODE_IPS of ovn-central" in result.stderr
     monkeypatch.undo()
 
 

@@ -8,6 +8,7 @@ import pytest
 from rich.console import Console
 from rich.live import Live
 from support_cli import LEAVER
+from support_steps import number
 
 from harness import executors
 from harness.cluster.spec import ClusterSpec
@@ -45,7 +46,7 @@ def test_where_we_are_what_is_next_how_long_and_whether_to_stop() -> None:
     control.see(view)
     now = [100.0]
     seconds = [30.0] * len(plan.steps)
-    awaited = [f"step {number} is done" for number in range(1, len(plan.steps) + 1)]
+    awaited = [f"step {each} is done" for each in range(1, len(plan.steps) + 1)]
     reporter = LiveReporter(
         Console(file=io.StringIO()), plan, control, seconds, awaited, "/var/run.jsonl", watch=lambda: now[0]
     )
@@ -55,21 +56,22 @@ def test_where_we_are_what_is_next_how_long_and_whether_to_stop() -> None:
         console.print(reporter.picture())
         return console.file.getvalue()  # type: ignore[attr-defined]
 
-    control.before(13, view)
-    reporter(Progress("started", 13, len(plan.steps), plan.steps[12], 0.0))
+    at, total = number([step.title for step in plan.steps], "from nb"), len(plan.steps)
+    control.before(at, view)
+    reporter(Progress("started", at, total, plan.steps[at - 1], 0.0))
     reporter.margins({"nb": 0, "sb": 0})
     first = shown()
-    assert "now:     step 13 of 25 for 0:00, usually 0:30" in first
-    assert "waiting: step 13 is done" in first
-    assert f"next:    {plan.steps[13].title}" in first
+    assert f"now:     step {at} of {total} for 0:00, usually 0:30" in first
+    assert f"waiting: step {at} is done" in first
+    assert f"next:    {plan.steps[at].title}" in first
     assert "left:    about 7 minutes" in first
     assert "alive: nb 3 of 3  sb 3 of 3; may fail: nb 0  sb 0" in first
-    assert "stop:    not now: Ctrl-C ends the run after step 14, 2 to go" in first
+    assert f"stop:    not now: Ctrl-C ends the run after step {at + 1}, 2 to go" in first
     assert first.endswith("log:     /var/run.jsonl\n\n"), "there is room for ^C"
     control.ask("Ctrl-C (once more stops at once)")
-    assert "stop:    it will, after step 14, 2 to go: Ctrl-C (once more stops at once)\n" in shown(80)
+    assert f"stop:    it will, after step {at + 1}, 2 to go: Ctrl-C (once more stops at once)\n" in shown(80)
     now[0] += 75.0
     later = shown()
-    assert "step 13 of 25 for 1:15, usually 0:30" in later
+    assert f"step {at} of {total} for 1:15, usually 0:30" in later
     assert "about 6 minutes" in later
     lab.close()

@@ -101,7 +101,7 @@ def test_a_node_that_was_to_leave_kubernetes_still_leaves_it(operators: Operator
     lab.wait(lambda: not lab.view().node(OLD).ready, 120, "the node to be NotReady")
     guided = operators.type("guide", "remove", OLD, "--from-kubernetes", stdin="q\n")
     assert "step 3 of 4" in guided.stderr, "nobody has removed the chassis"
-    done = operators.type("resume", "--yes", "--until", "3")
+    done = operators.type("resume", "--yes", "--until", "chassis")
     assert done.exit_code == ExitCode.STOPPED_SAFE, done.output
     assert "stopped after step 3 of 4" in done.stderr
 
@@ -134,6 +134,7 @@ def test_a_rollout_that_nobody_holds_takes_the_node_away_while_the_plan_is_read(
     """The run was killed when it had just let the rollout go, so nobody held it again before the last pod."""
     lab = operators.lab
     operators.killed_at("roll pod 2 of", "apply", "remove", OLD, "--yes")
+    lab.view()  # whoever does it has looked before
     lab.resume(CENTRAL)
     lab.wait(lambda: len(rollout_order.outdated(lab.view(), lab.view().workload(CENTRAL))) == 1, 300, "both others")
     lab.wait(lambda: not health.all_problems(lab.view()), 300, "the pod before the last")
@@ -164,9 +165,7 @@ def test_a_repair_is_finished_and_not_undone() -> None:
 
 
 def test_no_time_is_told_for_a_rest_that_the_simulator_can_not_begin_with(operators: Operators) -> None:
-    operators.killed_at(
-        "resume ovn-central", *REPLACE
-    )  # only the clients' pods still have to restart
+    operators.killed_at("resume ovn-central", *REPLACE)  # only the clients' pods still have to restart
     view = operators.lab.view()
     plan = make(Wanted("guarded", "replace", OLD, SPARE), view, operators.lab.files)
     assert durations(plan, view) == UNKNOWN
@@ -185,7 +184,7 @@ def killed_on_the_way_back(operators: Operators, step: str) -> None:
 
 
 def test_a_way_back_that_was_cut_off_is_finished_by_the_same_command(operators: Operators) -> None:
-    killed_on_the_way_back(operators, "roll pod")
+    killed_on_the_way_back(operators, "confirm NODE_IPS")
     operators.killed_at("back up sb", "resume", "--yes")  # it is still the way back
     done = operators.type("abort", "--back", "--yes")
     assert done.exit_code == ExitCode.OK, done.output
@@ -197,7 +196,7 @@ def test_there_is_no_way_back_to_a_node_that_is_down(operators: Operators) -> No
     lab = operators.lab
     lab.inject(Fault(FaultKind.NODE_DOWN, (OLD,)))
     lab.wait(lambda: not lab.view().node(OLD).ready, 120, "the node to be NotReady")
-    operators.killed_at("await a pod", *REPLACE)
+    operators.killed_at("unlabel", *REPLACE)
     before = lab.view().node_ips, health.member_hosts(lab.view(), Database.NB)
     refused = operators.type("abort", "--back", "--yes")
     assert refused.exit_code == ExitCode.REFUSED, refused.output

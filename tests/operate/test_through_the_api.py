@@ -23,9 +23,7 @@ def test_a_dry_run_asks_the_api_server_and_changes_nothing(tmp_path: Path, monke
         server.write_kubeconfig(tmp_path / "config")
         named = ("--kubeconfig", str(tmp_path / "config"), "--context", NAME, "--allow-cluster", server.identity())
         before = server.do(lab.view)
-        result = ovnswap(
-            "apply", "replace", LEAVER, "--with", SPARE, "--backend", "kube", *named, "--dry-run", "server"
-        )
+        result = ovnswap(*REPLACE, "--backend", "kube", *named, "--dry-run", "server")
         assert result.exit_code == ExitCode.OK, result.output
         assert f"label {SPARE}: the API server would take it" in result.stdout
         assert sum(one.what.startswith("PATCH") for one in server.asked) >= 6

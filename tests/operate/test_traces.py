@@ -141,7 +141,7 @@ def test_another_machine_goes_on_when_the_lock_has_expired(operators: Operators)
     operators.killed_at("confirm NODE_IPS", *REPLACE)
     operators.edit_lock({"host": "elsewhere"})
     assert operators.type("resume", "--yes").exit_code == ExitCode.LOCKED
-    operators.lab.sleep(lease.TTL)
+    operators.lab.sleep(lease.TTL + 1.0)
     assert operators.type("resume", "--yes").exit_code == ExitCode.OK
 
 

@@ -5,12 +5,13 @@ from __future__ import annotations
 from contextlib import closing
 
 import pytest
+from support_steps import hit
 
 from harness.cluster.spec import ClusterSpec
 from harness.procedures import guarded
 from harness.procedures.wanted import Wanted
 from harness.procedures.ways_out import plan_for
-from harness.rehearsal.case import Case, PlannedFault
+from harness.rehearsal.case import Case
 from harness.rehearsal.lab_setup import opened
 from harness.rehearsal.single_run import RehearsalRun
 
@@ -41,14 +42,14 @@ def test_what_status_says_mends_the_cluster(kind: str, number: int) -> None:
 @pytest.mark.parametrize(
     ("fault", "names"),
     [
-        ("27:before:stale-disk@kube-ovn-control-plane2", "second-cluster"),
-        ("23:before:stale-disk@kube-ovn-control-plane3", "GHOST"),
+        ("restart kube-ovn-controller:before:stale-disk@kube-ovn-control-plane2", "second-cluster"),
+        ("OVN_DB_IPS of kube-ovn-controller:before:stale-disk@kube-ovn-control-plane3", "GHOST"),
     ],
 )
 def test_a_disk_from_before_a_recovery_is_mended(fault: str, names: str) -> None:
     wiped = tuple(("wipe", f"kube-ovn-control-plane{number}") for number in (2, 3))
     spec = ClusterSpec(spares=0, begin=wiped)
-    case = Case(Wanted("guarded", "recover", ""), spec, (PlannedFault.parse(fault),))
+    case = hit(Case(Wanted("guarded", "recover", ""), spec), fault)
     tape = case.tape()
     with closing(opened(case, tape=tape)) as lab:
         RehearsalRun(case, lab, tape).play()
@@ -62,8 +63,7 @@ def test_a_disk_from_before_a_recovery_is_mended(fault: str, names: str) -> None
 def test_a_removal_goes_on_when_its_leaver_was_brought_back_as_told(labelled: bool) -> None:
     """Its pod went too early, and a new one can't start, as NODE_IPS lacks its address."""
     leaver = "kube-ovn-control-plane2"
-    fault = PlannedFault.parse(f"9:during:crash@{leaver}")
-    case = Case(Wanted("guarded", "remove", leaver), ClusterSpec(spares=0), (fault,))
+    case = hit(Case(Wanted("guarded", "remove", leaver), ClusterSpec(spares=0)), f"roll pod 1:during:crash@{leaver}")
     tape = case.tape()
     with closing(Lab(case.spec, tape)) as lab:
         RehearsalRun(case, lab, tape).play()

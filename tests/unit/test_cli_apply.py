@@ -12,6 +12,7 @@ from types import SimpleNamespace
 
 import pytest
 from support_cli import LEAVER, SIM, TEXT, complaint, ovnswap, process
+from support_steps import titles_of
 
 from harness import executors
 from harness.cluster import DATABASES, Database
@@ -351,7 +352,8 @@ def test_ctrl_c_in_the_middle_of_a_step(prepared, closed: list[object]) -> None:
     data = json.loads(result.stdout)
     assert data["outcome"] == "interrupted"
     assert data["steps"][-1]["outcome"] == "begun"
-    assert "stopped after step 4 of 25" in complaint(result)
+    titles = titles_of("remove", LEAVER, *SIM)
+    assert f"stopped after step {titles.index('pause ovn-central')} of {len(titles)}" in complaint(result)
     assert closed == labs
 
 

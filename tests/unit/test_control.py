@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 import pytest
+import support_steps
 from support_views import healthy
 
 from harness.cluster.spec import ClusterSpec
@@ -53,7 +54,7 @@ class Rest:
 
 def test_a_lost_disk_leaves_a_ghost_with_and_without_a_procedure() -> None:
     """The whole way, with real runs: the member comes back as a new server, here as at rest."""
-    run = single_run.run(replace(REPLACE, hits=(PlannedFault.parse(f"31:after:wipe@{SECOND}"),)))
+    run = single_run.run(support_steps.hit(REPLACE, f"confirm addresses:after:wipe@{SECOND}"))
     assert run.verdict is Verdict.STUCK
     found = Controls().judged(run)
     assert found.verdict is Verdict.LAID
@@ -156,7 +157,7 @@ def test_a_pause_is_excused_when_the_run_has_let_the_rollout_go() -> None:
 
 
 def test_a_kick_beside_the_operators_is_laid_to_the_automation_that_comes_second() -> None:
-    run = single_run.run(replace(REPLACE, hits=(PlannedFault.parse("16:during:auto-kick"),), pace=15.0))
+    run = single_run.run(support_steps.hit(replace(REPLACE, pace=15.0), "from sb:during:auto-kick"))
     assert run.verdict is Verdict.UNSAFE
     assert "while a kick is under way" in Controls().reason(run)
     first = tuple(reason.replace(": automation kicks", ": operator kicks") for reason in run.reasons)
@@ -245,8 +246,8 @@ def test_a_cluster_that_began_in_trouble_could_spare_less() -> None:
 
 def test_a_newcomer_with_the_files_of_a_kicked_server_is_refused_with_its_repair() -> None:
     spec = ClusterSpec(spares=0, begin=(("new-address", THIRD),))
-    case = Case(Wanted("guarded", "readdress", THIRD), spec, (PlannedFault.parse(f"10:before:stale-disk@{THIRD}"),))
-    run = single_run.run(case)
+    case = Case(Wanted("guarded", "readdress", THIRD), spec)
+    run = single_run.run(support_steps.hit(case, f"OVN_DB_IPS of kube-ovn-controller:before:stale-disk@{THIRD}"))
     assert run.verdict is Verdict.REFUSED
     assert f"ovnswap plan repair {THIRD}" in run.reasons[0]
 

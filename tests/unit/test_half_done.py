@@ -12,6 +12,7 @@ from contextlib import closing, suppress
 from dataclasses import replace
 
 import pytest
+from support_steps import hit
 
 from harness import executors
 from harness.cluster import CENTRAL, DATABASES
@@ -23,7 +24,7 @@ from harness.executor import LabExecutor, WaitTimeout
 from harness.procedures.plan import Plan
 from harness.procedures.wanted import Wanted, make
 from harness.rehearsal import single_run
-from harness.rehearsal.case import Case, PlannedFault
+from harness.rehearsal.case import Case
 from harness.rehearsal.single_run import Verdict
 from harness.runner import Progress, Runner
 from harness.runner.session import JudgedSession
@@ -186,16 +187,16 @@ def test_what_a_charts_upgrade_puts_back_is_taken_back_with_one_restart() -> Non
 @pytest.mark.parametrize(
     ("fault", "mended"),
     [
-        ("15:before:helm", True),  # Kubernetes takes a member's pod right before the old server is kicked
-        ("27:before:helm", False),  # the newcomer's pod does not start with the old NODE_IPS
-        ("5:during:wipe@kube-ovn-control-plane3", True),
-        ("22:during:wipe@kube-ovn-control-plane2", True),
-        ("23:before:wipe@kube-ovn-control-plane4", True),
+        ("from nb:before:helm", True),  # Kubernetes takes a member's pod right before the old server is kicked
+        ("last OVN_DB_IPS of kube-ovn-controller:before:helm", False),  # the newcomer's pod does not start then
+        ("minReadySeconds 30:during:wipe@kube-ovn-control-plane3", True),
+        ("resume ovn-central:during:wipe@kube-ovn-control-plane2", True),
+        ("minReadySeconds 0:before:wipe@kube-ovn-control-plane4", True),
     ],
 )
 def test_a_replacement_goes_on_from_what_others_have_done_to_it(fault: str, mended: bool) -> None:
     wanted = Wanted("guarded", "replace", "kube-ovn-control-plane3", "kube-ovn-control-plane4")
-    run = single_run.run(Case(wanted, ClusterSpec(spares=1), (PlannedFault.parse(fault),), pace=15.0), tell=True)
+    run = single_run.run(hit(Case(wanted, ClusterSpec(spares=1), pace=15.0), fault), tell=True)
     assert (run.verdict, run.without) == (Verdict.DONE, 0.0)
     assert mended == any("--mend" in words for _, words in run.story)
 
@@ -203,14 +204,14 @@ def test_a_replacement_goes_on_from_what_others_have_done_to_it(fault: str, mend
 def test_a_rollout_is_held_again_though_the_looks_are_old() -> None:
     """They show it as it was before it was let go."""
     wanted = Wanted("guarded", "replace", "kube-ovn-control-plane3", "kube-ovn-control-plane4")
-    run = single_run.run(Case(wanted, ClusterSpec(spares=1), (PlannedFault.parse("11:during:stale-view"),), pace=15))
+    run = single_run.run(hit(Case(wanted, ClusterSpec(spares=1), pace=15), "roll pod 1 of:during:stale-view"))
     assert (run.verdict, run.reasons) == (Verdict.DONE, ())
 
 
 def test_a_member_whose_disk_is_empty_gets_no_pod_where_it_could_found_a_cluster() -> None:
     first = "kube-ovn-control-plane"
     wanted = Wanted("guarded", "replace", f"{first}3", f"{first}4")
-    run = single_run.run(Case(wanted, ClusterSpec(spares=1), (PlannedFault.parse(f"19:during:wipe@{first}"),), pace=15))
+    run = single_run.run(hit(Case(wanted, ClusterSpec(spares=1), pace=15), f"to 3:during:wipe@{first}"))
     assert run.verdict is Verdict.REFUSED
     assert run.reasons[0].endswith("(left half done: both databases have a majority, and can spare 0)")
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 from support_cli import complaint, ovnswap
+from support_steps import at
 from support_views import healthy, names_of
 
 from harness.errors import NothingToDo
@@ -31,9 +32,9 @@ def test_a_node_at_another_address_comes_in_as_a_new_server():
 @pytest.mark.parametrize(
     "arguments", [("readdress", B, *MOVED), ("replace", "172.18.0.4", "--with", D, *DELETED)], ids=("moved", "deleted")
 )
-@pytest.mark.parametrize("at", [("--calm",), ("--at", "6:during:operator-dies"), ("--at", "10:before:operator-dies")])
-def test_it_is_finished_by_the_same_command(arguments, at):
-    done = ovnswap("rehearse", *arguments, *at)
+@pytest.mark.parametrize("place", ["", "pause ovn-central:during", "roll pod:before"])
+def test_it_is_finished_by_the_same_command(arguments, place):
+    done = ovnswap("rehearse", *arguments, *(at(f"{place}:operator-dies", *arguments) if place else ["--calm"]))
     assert done.exit_code == 0, done.output
     assert "ends done" in done.stdout
 

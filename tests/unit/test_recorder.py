@@ -4,22 +4,20 @@ from __future__ import annotations
 
 from dataclasses import replace
 
+from support_steps import hit
 from support_views import healthy, names_of
 
 from fake_raft.messages import AppendReply, AppendRequest, Entry, VoteRequest
 from harness.cluster import Database
 from harness.cluster.recording import Kind, Letter
-from harness.cluster.spec import ClusterSpec
 from harness.executors.sim.message_trace import described
 from harness.procedures.wanted import Wanted
 from harness.rehearsal import single_run
-from harness.rehearsal.case import Case, PlannedFault
+from harness.rehearsal.case import Case
 from harness.runner.recorder import FEW, LETTERS, Recorder
 
 A, B, C = names_of(3)
-CASE = Case(
-    Wanted("documented", "remove", C, "", False), ClusterSpec(), (PlannedFault.parse(f"13:during:wipe@{A}"),), 1
-)
+CASE = hit(Case(Wanted("documented", "remove", C), seed=1), f"delete pods app=ovs:during:wipe@{A}")
 
 
 def test_a_recorded_run_is_the_same_run() -> None:

@@ -7,6 +7,7 @@ from contextlib import closing
 from dataclasses import replace
 
 import pytest
+import support_steps
 from support_cli import complaint, ovnswap
 from support_views import healthy
 
@@ -119,9 +120,10 @@ def test_the_best_copy_is_taken_and_stays():
     assert "ovnsb_db.db.last-copy-" in done.stderr
 
 
-@pytest.mark.parametrize("place", ["3:during", "7:before", "8:during", "11:before"])
+@pytest.mark.parametrize("place", ["stop ovn-central:during", "found nb:before", "found sb:during", "vote in:before"])
 def test_a_run_that_was_cut_off_is_finished_by_the_same_command(place):
-    done = ovnswap("rehearse", "recover", *LOST, *GONE, "--at", f"{place}:operator-dies")
+    command = ("recover", *LOST, *GONE)
+    done = ovnswap("rehearse", *command, *support_steps.at(f"{place}:operator-dies", *command))
     assert done.exit_code == 0, done.output
     assert "ends done" in done.stdout
 

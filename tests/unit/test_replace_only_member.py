@@ -6,6 +6,7 @@ import json
 
 import pytest
 from support_cli import complaint, ovnswap
+from support_steps import at
 
 OLD, NEW = "kube-ovn-control-plane", "kube-ovn-control-plane2"
 REPLACE = (OLD, "--with", NEW, "--members", "1", "--spares", "1")
@@ -32,9 +33,10 @@ def test_it_is_done_in_a_lab():
     assert "no acknowledged row is lost" in done.stdout
 
 
-@pytest.mark.parametrize("place", ["14:before", "18:before", "29:during"])
+@pytest.mark.parametrize("place", ["confirm NODE_IPS:before", "from sb:before", "last clear the files:during"])
 def test_a_run_that_was_cut_off_is_finished_by_the_same_command(place):
-    done = ovnswap("rehearse", "replace", *REPLACE, "--accept-stall", "--at", f"{place}:operator-dies")
+    command = ("replace", *REPLACE, "--accept-stall")
+    done = ovnswap("rehearse", *command, *at(f"{place}:operator-dies", *command))
     assert done.exit_code == 0, done.output
     assert "ends done" in done.stdout
 

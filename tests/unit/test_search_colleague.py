@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import cast
 
 import pytest
+from support_steps import hit
 
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput, NothingToDo
@@ -13,16 +14,13 @@ from harness.procedures import guarded
 from harness.procedures.plan import Plan
 from harness.procedures.wanted import Wanted
 from harness.rehearsal import second_operator, single_run
-from harness.rehearsal.case import Case, PlannedFault
+from harness.rehearsal.case import Case
 from harness.rehearsal.second_operator import SecondOperator
 from harness.rehearsal.single_run import Verdict
 
 LEAVER = "kube-ovn-control-plane3"
-BOTH = Case(
-    Wanted("guarded", "remove", LEAVER),
-    ClusterSpec(members=5),
-    (PlannedFault.parse("12:during:other-operator"),),
-    pace=15.0,
+BOTH = hit(
+    Case(Wanted("guarded", "remove", LEAVER), ClusterSpec(members=5), pace=15.0), "roll pod 4:during:other-operator"
 )
 """Each sets addresses that the other does not know of."""
 
@@ -63,9 +61,7 @@ def test_only_who_has_nothing_left_to_do_is_done(error: BadInput, done: bool) ->
 
 def test_a_command_that_can_not_be_typed_again_is_no_end_that_is_done(monkeypatch: pytest.MonkeyPatch) -> None:
     """The run is stopped, and then the plan can't be made although nothing is done yet."""
-    stopped = Case(
-        Wanted("guarded", "remove", LEAVER), ClusterSpec(members=3), (PlannedFault.parse("5:before:operator-dies"),)
-    )
+    stopped = hit(Case(Wanted("guarded", "remove", LEAVER), ClusterSpec(members=3)), "pause:before:operator-dies")
     assert single_run.run(stopped).verdict is Verdict.DONE
     usual, calls = guarded.remove, []
 

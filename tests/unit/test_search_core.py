@@ -7,6 +7,7 @@ from contextlib import closing
 from dataclasses import replace
 
 import pytest
+import support_steps
 
 from harness import executors
 from harness.cluster import ClusterView, health
@@ -14,7 +15,7 @@ from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.spec import ClusterSpec
 from harness.procedures.wanted import Wanted
 from harness.rehearsal import partial_heal, single_run
-from harness.rehearsal.case import Case, PlannedFault
+from harness.rehearsal.case import Case
 from harness.rehearsal.lab_setup import opened
 from harness.rehearsal.single_run import RehearsalRun, Verdict
 from harness.report.rehearsal import Words, replay
@@ -23,11 +24,8 @@ from harness.tape import Edit
 
 FIRST, SECOND, LEAVER = "kube-ovn-control-plane", "kube-ovn-control-plane2", "kube-ovn-control-plane3"
 SPARE = "kube-ovn-control-plane4"
-CUT = Case(
-    Wanted("guarded", "remove", LEAVER),
-    ClusterSpec(spares=1),
-    (PlannedFault.parse(f"9:before:partition@{SECOND}"),),
-    core=True,
+CUT = support_steps.hit(
+    Case(Wanted("guarded", "remove", LEAVER), ClusterSpec(spares=1), core=True), f"roll pod 1:before:partition@{SECOND}"
 )
 LEFT = replace(CUT, edits=(Edit(partial_heal.CHOICE, 1, 1),))
 

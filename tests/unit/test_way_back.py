@@ -5,6 +5,8 @@ from __future__ import annotations
 import shlex
 from contextlib import closing
 
+from support_steps import hit
+
 from harness.cluster import DATABASES, ClusterView, health
 from harness.cluster.addresses import split_list
 from harness.cluster.spec import ClusterSpec
@@ -12,24 +14,15 @@ from harness.executor import LabExecutor
 from harness.procedures import guarded
 from harness.procedures.wanted import Wanted
 from harness.procedures.ways_out import plan_for
-from harness.rehearsal.case import Case, PlannedFault
+from harness.rehearsal.case import Case
 from harness.rehearsal.lab_setup import opened
 from harness.rehearsal.single_run import RehearsalRun
 from harness.runner import Runner
 
 SECOND, LEAVER = "kube-ovn-control-plane2", "kube-ovn-control-plane3"
-LOST = Case(
-    Wanted("guarded", "remove", LEAVER),
-    ClusterSpec(members=3),
-    (PlannedFault.parse(f"12:before:wipe@{SECOND}"),),
-    seed=1,
-)
-TWO = Case(
-    Wanted("guarded", "remove", LEAVER),
-    ClusterSpec(members=5),
-    (PlannedFault.parse("6:before:other-operator"),),
-    pace=15.0,
-)
+REMOVE = Wanted("guarded", "remove", LEAVER)
+LOST = hit(Case(REMOVE, ClusterSpec(members=3), seed=1), f"confirm NODE_IPS:before:wipe@{SECOND}")
+TWO = hit(Case(REMOVE, ClusterSpec(members=5), pace=15.0), "pod for last:before:other-operator")
 
 
 class _Once(RehearsalRun):
