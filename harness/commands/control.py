@@ -161,7 +161,7 @@ class RunControl:
         """See :class:`harness.runner.Control`."""
         self._bound = self._bound or Binding.of(view)
         if self.plan.verb != "recover" and (other := self._bound.is_other(view)):  # a recovery makes a new cluster
-            todo = "find out who answers there, then run the same command again"
+            todo = "ovnswap status says which cluster has the data, and what to do"
             raise StepFailed(other, why="this is another cluster than at the first step", todo=todo)
         self.number = number
         self._resting = self._resting or self.plan.resting_points(view)

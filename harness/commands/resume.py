@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
 
 import click
 
+from harness.cluster import health
 from harness.cluster.run_record import DONE, RunRecord, utc_now
 from harness.commands import operate
 from harness.commands.help_text import SectionCommand
@@ -16,7 +18,8 @@ from harness.commands.output import say
 from harness.commands.past_runs import describe, last_left, record_in
 from harness.commands.run_options import Run, control_options, traces_options
 from harness.commands.traces import conclude
-from harness.errors import NothingToDo
+from harness.errors import NothingToDo, StepFailed
+from harness.executor import WaitTimeout
 from harness.procedures.wanted import Wanted
 
 on_a_cluster = together(click.pass_context, cluster_options, control_options, traces_options)
@@ -49,6 +52,13 @@ def resume(context: click.Context, /, journal_file: Path | None, accept_stall: b
 
 
 def close(work: operate.Session, record: RunRecord) -> None:
-    """Let the cluster forget a run that has left nothing to do, also if it was finished by hand."""
+    """Let the cluster forget a run that has left nothing to do, also if it was finished by hand.
+
+    Raises :class:`StepFailed` if the databases are not in order all the same.
+    """
     if record.run_id:
         work.lock.note(record.ended_as(DONE, utc_now()))
+    with suppress(WaitTimeout):
+        work.executor.wait(lambda: not health.all_problems(work.executor.view()), operate.SETTLES_IN, "order")
+    if wrong := health.all_problems(work.executor.view()):
+        raise StepFailed(wrong[0], why="the run is finished, but something else is wrong", todo="ovnswap status")

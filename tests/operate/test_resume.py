@@ -215,3 +215,22 @@ def test_what_a_refusal_offers_can_be_typed_with_resume(operators: Operators) ->
     done = operators.type("resume", "--yes", "--mend")
     assert done.exit_code == ExitCode.OK, done.output
     assert members(operators) == {FIRST, OLD, THIRD, SPARE}
+
+
+@pytest.mark.parametrize("command", ["resume", "abort"])
+def test_a_run_with_nothing_left_to_do_does_not_end_well_on_a_broken_cluster(
+    operators: Operators, command: str
+) -> None:
+    """A repair is cut off when its member is back; then another member loses its disk."""
+    lab = operators.lab
+    for kind in (FaultKind.WIPE, FaultKind.CRASH):
+        lab.inject(Fault(kind, (OLD,)))
+    lab.sleep(120.0)
+    operators.killed_at("vote in nb and sb", "apply", "repair", OLD, "--yes")
+    for kind in (FaultKind.WIPE, FaultKind.CRASH):
+        lab.inject(Fault(kind, (THIRD,)))
+    lab.sleep(120.0)
+    result = operators.type(command, "--yes")
+    assert result.exit_code == ExitCode.NEEDS_ATTENTION, result.output
+    assert "something else is wrong) -> ovnswap status" in complaint(result)
+    assert f"ovnswap plan repair {THIRD}" in operators.type("status").stdout
