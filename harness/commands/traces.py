@@ -25,13 +25,13 @@ from harness.report.durations import durations
 from harness.report.live import LiveReporter, PlainReporter, Reporter
 from harness.report.outcome import Outcome, outcome_data, outcome_lines, outcome_page
 from harness.report.page import render
-from harness.runner.journal import SteadyJournal
+from harness.runner.journal import FileJournal
 from harness.util.shell import word
 
 _ELSEWHERE = "--journal PATH writes it elsewhere"
 
 
-class RunJournal(SteadyJournal):
+class RunJournal(FileJournal):
     """Ends a run that has not begun its steps when it can't be written; one that has is to stop at its next safe
     point."""
 

@@ -88,20 +88,14 @@ class ClusterWrites(ExecutorWrapper):
         """Begin to write. It always writes as seldom as it can, so ``sparing`` has no effect."""
         self._started = self.now()
         release = re.match(r"v?(\d+)\.(\d+)", self.view().versions.ovs)
-        skipped = release is not None and (int(release[1]), int(release[2])) >= SKIPPED_SINCE
-        interval = INTERVAL if skipped else max(SELDOM, RESTS * self._takes())
+        interval = INTERVAL
+        if release is None or (int(release[1]), int(release[2])) < SKIPPED_SINCE:
+            asked = ("ovn-appctl", "-t", "ovn-northd", "stopwatch/show", "ovn-northd-loop")  # its longest round
+            told = " ".join(self._run(pod, asked, WRITES_WITHIN).text for pod in self._pods(Database.NB).values())
+            interval = max([SELDOM, *(RESTS * int(one) / 1000 for one in re.findall(r"Maximum: (\d+) msec", told))])
         for database in DATABASES:
-            arguments = (database, interval)
-            self._threads.append(threading.Thread(target=self._write, args=arguments, daemon=True))
+            self._threads.append(threading.Thread(target=self._write, args=(database, interval), daemon=True))
             self._threads[-1].start()
-
-    def _takes(self) -> float:
-        """The longest round of ovn-northd in any pod, in seconds: ``stopwatch/show`` of ovs-appctl."""
-        asked = ("ovn-appctl", "-t", "ovn-northd", "stopwatch/show", "ovn-northd-loop")
-        told = [self._run(pod, asked, WRITES_WITHIN).text for pod in self._pods(Database.NB).values()]
-        return max(
-            (int(found) / 1000 for text in told for found in re.findall(r"Maximum: (\d+) msec", text)), default=0.0
-        )
 
     def stop(self) -> History:
         self._ending.set()
@@ -177,9 +171,8 @@ class ClusterWrites(ExecutorWrapper):
         on = {"table": f"{database.value.upper()}_Global", "where": []}
         socket = f"unix:/var/run/ovn/ovn{database}_db.sock"
         words = json.dumps([database.schema, {**operation, **on}])
-        reply = self._run(
-            pod, ("ovsdb-client", f"--timeout={WRITES_WITHIN}", "transact", socket, words), WRITES_WITHIN + 1.0
-        )
+        command = "ovsdb-client", f"--timeout={WRITES_WITHIN}", "transact", socket, words
+        reply = self._run(pod, command, WRITES_WITHIN + 1.0)
         if "executable file not found" in reply.text:  # what every container runtime says (os/exec of Go)
             self._unable = f"pod {pod} has no ovsdb-client"
         return reply.text if reply.ok and '"error"' not in reply.text else None

@@ -8,7 +8,7 @@ from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
 
-from harness.cluster import ClusterView, Database
+from harness.cluster import ClusterView
 from harness.errors import OvnswapError
 from harness.executor import Executor
 from harness.runner.runner import Progress
@@ -31,8 +31,13 @@ class Evidence:
                 with suppress(OvnswapError):
                     self._note("identity", user=self._executor.identity())
                 self.statuses("before", view)
-        elif progress.kind == "done" and isinstance(progress.step, Backup):
-            self._copied(progress.step.database, Path(progress.text))
+        elif progress.kind == "done" and isinstance(step := progress.step, Backup) and Path(progress.text).is_file():
+            # The copy has at least the entries that every member had as it was begun.
+            told = [one for _, one in self._view.statuses(step.database)] if self._view is not None else []
+            index = min((one.log_end - 1 - one.uncommitted for one in told if one.is_member), default=None)
+            with open(progress.text, "rb") as file:
+                digest = hashlib.file_digest(file, "sha256").hexdigest()
+            self._note("backup", database=step.database.value, path=progress.text, sha256=digest, index=index)
 
     def statuses(self, when: str, view: ClusterView | None) -> None:
         """Ask every server that answered at the latest look for its ``cluster/status`` as it prints it."""
@@ -42,12 +47,3 @@ class Evidence:
                 with suppress(OvnswapError):
                     text = self._executor.status_text(report.database, report.node).text
             self._note("status", when=when, database=report.database.value, node=report.node, text=text)
-
-    def _copied(self, database: Database, path: Path) -> None:
-        """``index`` is that of the last entry that every member had as the copy was begun: it has at least these."""
-        told = [one for _, one in self._view.statuses(database)] if self._view is not None else []
-        index = min((one.log_end - 1 - one.uncommitted for one in told if one.is_member), default=None)
-        if path.is_file():
-            with path.open("rb") as file:
-                digest = hashlib.file_digest(file, "sha256").hexdigest()
-            self._note("backup", database=database.value, path=str(path), sha256=digest, index=index)

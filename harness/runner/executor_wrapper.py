@@ -16,16 +16,13 @@ class Action(Generic[T]):
     """What somebody can do to a cluster, as a value: the call of an executor's ``method``. ``what`` is its name,
     ``arguments`` are its own; :meth:`on` does it. An executor that judges or disturbs a run sees every change so."""
 
-    __slots__ = ("_options", "_ordered", "what")
+    __slots__ = ("_options", "_ordered", "arguments", "what")
 
     def __init__(self, method: Callable[Concatenate[Any, P], T], *ordered: P.args, **options: P.kwargs) -> None:
         self.what = method.__name__
         self._ordered = ordered
         self._options = options
-
-    @property
-    def arguments(self) -> tuple[object, ...]:
-        return (*self._ordered, *self._options.values())
+        self.arguments: tuple[object, ...] = (*ordered, *options.values())
 
     def on(self, executor: Executor) -> T:
         """Do it to the cluster of ``executor``; gives what the executor's method returns."""

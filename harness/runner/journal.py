@@ -8,6 +8,7 @@ from __future__ import annotations
 import json
 import os
 from collections.abc import Callable, Mapping
+from contextlib import suppress
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any, Protocol
@@ -35,31 +36,50 @@ class FileJournal:
     OSError if it can't be.
 
     ``about`` is what the line of a run's beginning says besides: the command, the nodes, the plan. What could not be
-    written is kept and written before the next line: a line is in the file whole, or not at all.
+    written is kept and written before the next line: a line is in the file whole, or not at all. With
+    ``complain``, which hears of it once, a run that has begun its steps goes on while the file can't be written.
     """
 
-    def __init__(self, path: Path) -> None:
+    def __init__(self, path: Path, complain: Callable[[OSError], None] | None = None) -> None:
         self.path = path
+        self._tell = complain
+        self._begun = self._failing = False
         self.about: dict[str, Any] = {}
         self._file = private_files.opened(path, os.O_RDWR | os.O_APPEND)
-        self._late = b"\n" if _is_cut(self._file) else b""
+        self._late = b""
+        with suppress(OSError):  # it is empty, or no regular file
+            if os.pread(self._file, 1, os.fstat(self._file).st_size - 1) != b"\n":
+                self._late = b"\n"  # the run that wrote the last line was killed, or the disk was full
+
+    @property
+    def missing(self) -> tuple[str, ...]:
+        """Lines that are not in the file."""
+        return tuple(self._late.decode(errors="replace").splitlines())
 
     def record(self, event: str, **values: Any) -> None:
-        self._write({"event": event, "time": _now(), **(self.about if event == "run" else {}), **values})
-        os.fsync(self._file)
+        now = datetime.now(UTC).isoformat(timespec="milliseconds").replace("+00:00", "Z")
+        try:
+            self._write({"event": event, "time": now, **(self.about if event == "run" else {}), **values})
+            os.fsync(self._file)
+            self._failing = False
+        except OSError as error:
+            if self._tell is None or not self._begun:
+                self._late = b"" if self._tell else self._late
+                raise
+            if not self._failing:
+                self._tell(error)
+            self._failing = True
+        self._begun = self._begun or event == "step"
 
     def note(self, event: str, **values: Any) -> None:
         """Like :meth:`record`, for what a report is drawn from: it may be lost with the machine, and never raises."""
-        try:
+        with suppress(OSError):
             self._write({"event": event, **values})
-        except OSError:
-            return
 
     def _write(self, values: Mapping[str, Any]) -> None:
         self._late += json.dumps(values, ensure_ascii=False).encode() + b"\n"
         while self._late:
-            written = os.write(self._file, self._late)
-            self._late = self._late[written:]
+            self._late = self._late[os.write(self._file, self._late) :]
 
     def close(self) -> None:
         if self._file >= 0:
@@ -71,49 +91,6 @@ class FileJournal:
 
     def __exit__(self, *_: object) -> None:
         self.close()
-
-
-class SteadyJournal(FileJournal):
-    """Goes on without a file that can't be written any more, once the run has begun its steps. ``complain`` hears of it
-    once; what is missing is written as soon as there is room."""
-
-    def __init__(self, path: Path, complain: Callable[[OSError], None]) -> None:
-        super().__init__(path)
-        self._tell = complain
-        self._begun = False
-        self._failing = False
-
-    @property
-    def missing(self) -> tuple[str, ...]:
-        """Lines that are not in the file."""
-        return tuple(self._late.decode(errors="replace").splitlines())
-
-    def record(self, event: str, **values: Any) -> None:
-        try:
-            super().record(event, **values)
-        except OSError as error:
-            if not self._begun:
-                self._late = b""
-                raise
-            if not self._failing:
-                self._tell(error)
-            self._failing = True
-        else:
-            self._failing = False
-        self._begun = self._begun or event == "step"
-
-
-def _is_cut(file: int) -> bool:
-    """Whether the last line has no end: the run that wrote it was killed, or the disk was full."""
-    try:
-        size = os.fstat(file).st_size
-        return size > 0 and os.pread(file, 1, size - 1) != b"\n"
-    except OSError:  # no regular file
-        return False
-
-
-def _now() -> str:
-    return datetime.now(UTC).isoformat(timespec="milliseconds").replace("+00:00", "Z")
 
 
 def read(path: Path) -> tuple[list[dict[str, Any]], int]:

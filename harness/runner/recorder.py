@@ -25,7 +25,7 @@ class Recorder:
     """
 
     def __init__(self, note: Callable[..., None] | None = None) -> None:
-        self._note = note
+        self._note = note or (lambda _event, **_values: None)
         self._began: float | None = None
         self._at = 0.0
         self._view: ClusterView | None = None
@@ -48,9 +48,18 @@ class Recorder:
         self._hosts.update((node.name, node.address) for node in view.nodes)
         for database in DATABASES:
             told = dict(view.statuses(database))
-            for node in dict.fromkeys((*self._nodes(database), *told)):
-                self._server(view.at, database, node, told.get(node))
-            self._margin(view, database)
+            before = [node for known, node in self._seen if known is database]
+            for node in dict.fromkeys((*before, *told)):
+                lane, now = self._seen.setdefault((database, node), []), _seen(view.at, told.get(node))
+                if not lane or replace(lane[-1], at=view.at) != now:
+                    lane.append(now)
+                    where = {"database": database.value, "node": node, "host": self._hosts.get(node, "")}
+                    self._note("server", **where, **asdict(now))
+            members, line = health.member_hosts(view, database), self._margins[database]
+            servers = Standing(members, health.running_hosts(view, database)).margin if members else None
+            if not line or line[-1].servers != servers:
+                line.append(Margin(view.at, servers))
+                self._note("margin", database=database.value, at=view.at, servers=servers)
 
     def told(self, progress: Progress) -> None:
         """A step began, ended, or was skipped."""
@@ -60,8 +69,7 @@ class Recorder:
             step = type(progress.step).__name__
             self._steps.append(RecordedStep(progress.number, progress.step.title, commands, progress.at, step=step))
         elif progress.kind in ("done", "skipped", "failed") and self._steps:
-            ended = replace(self._steps[-1], ended=progress.at, outcome=progress.kind, reply=progress.text)
-            self._steps[-1] = ended
+            self._steps[-1] = replace(self._steps[-1], ended=progress.at, outcome=progress.kind, reply=progress.text)
 
     def ended(self, words: str) -> None:
         """The operator's command came to its end."""
@@ -93,6 +101,7 @@ class Recorder:
         """Everything up to now."""
         if self._steps:
             self.ended("")
+        lanes = (Lane(db, node, self._hosts.get(node, ""), tuple(seen)) for (db, node), seen in self._seen.items())
         whole = Recording(
             backend=backend,
             verdict=verdict,
@@ -100,53 +109,23 @@ class Recorder:
             began=self._began or 0.0,
             ended=max([self._at, *([history.stopped] if history is not None else [])]),
             attempts=tuple(self._attempts),
-            lanes=tuple(
-                Lane(database, node, self._hosts.get(node, ""), tuple(seen))
-                for (database, node), seen in sorted(
-                    self._seen.items(), key=lambda item: (item[0][0].value, item[0][1])
-                )
-            ),
+            lanes=tuple(sorted(lanes, key=lambda lane: (lane.database.value, lane.node))),
             margins={database: tuple(margins) for database, margins in self._margins.items()},
             marks=tuple(sorted(self._marks, key=lambda mark: mark.at)),
             history=history,
             labels={host: node for node, host in self._hosts.items()},
         )
-        return replace(whole, letters=self._near(whole.focus))
-
-    def _near(self, focus: float | None) -> tuple[Letter, ...]:
-        """The messages nearest to ``focus``, in order of time; at least a few, even if they are far away."""
-        if focus is None:
-            return ()
+        if (focus := whole.focus) is None:
+            return whole
         nearest = sorted(self._letters, key=lambda letter: abs(letter.at - focus))[:LETTERS]
         near = [one for number, one in enumerate(nearest) if number < FEW or abs(one.at - focus) <= AROUND]
-        return tuple(sorted(near, key=lambda letter: letter.at))
-
-    # -- parts of a look ------------------------------------------------------------------------------------------
-
-    def _nodes(self, database: Database) -> list[str]:
-        return [node for known, node in self._seen if known is database]
-
-    def _server(self, at: float, database: Database, node: str, status: MemberStatus | None) -> None:
-        lane = self._seen.setdefault((database, node), [])
-        now = Seen(at, "") if status is None else _seen(at, status)
-        if not lane or replace(lane[-1], at=at) != now:
-            lane.append(now)
-            if self._note is not None:
-                where = {"database": database.value, "node": node, "host": self._hosts.get(node, "")}
-                self._note("server", **where, **asdict(now))
-
-    def _margin(self, view: ClusterView, database: Database) -> None:
-        members = health.member_hosts(view, database)
-        known = Standing(members, health.running_hosts(view, database)).margin if members else None
-        line = self._margins[database]
-        if not line or line[-1].servers != known:
-            line.append(Margin(view.at, known))
-            if self._note is not None:
-                self._note("margin", database=database.value, at=view.at, servers=known)
+        return replace(whole, letters=tuple(sorted(near, key=lambda letter: letter.at)))
 
 
-def _seen(at: float, status: MemberStatus) -> Seen:
+def _seen(at: float, status: MemberStatus | None) -> Seen:
     """What one server says of itself, as far as a timeline shows it."""
+    if status is None:
+        return Seen(at, "")
     role = status.role if status.is_member else status.status.split()[0]
     members = tuple(sorted(host_of(entry.address) for entry in status.servers))
     return Seen(at, role, status.term, status.server_id[:4], members)

@@ -20,7 +20,7 @@ from harness.executor import Executor, WaitTimeout
 from harness.procedures.plan import Plan
 from harness.procedures.ways_out import WaysOut
 from harness.runner.journal import Journal
-from harness.steps import Backup, PauseRollout, Problem, ResumeRollout, Step
+from harness.steps import Backup, PauseRollout, ResumeRollout, Step
 from harness.steps.rollout import hold
 
 CHANGES = ("remove", "add", "replace")
@@ -164,16 +164,20 @@ class Runner:
         """Somebody else may have let the rollout go that this plan holds."""
         done = [one.step for one in self._outcomes if one.outcome != "failed"]
         last = next((one for one in reversed(done) if isinstance(one, PauseRollout | ResumeRollout)), None)
-        view = None
-        if isinstance(last, PauseRollout):
-            with suppress(OvnswapError):
-                view = self._executor.view()
-        found = view.workload(last.workload) if last is not None and view is not None else None
-        if view is not None and found is not None and not found.paused and rollout_order.outdated(view, found):
+        if not isinstance(last, PauseRollout):
+            return
+        try:
+            view = self._executor.view()
+        except OvnswapError:
+            return
+        if (found := view.workload(last.workload)) and not found.paused and rollout_order.outdated(view, found):
             hold(self._executor, view, found.name)
 
     def _step(self, number: int, step: Step) -> None:
-        self._ask(number)
+        if self._control is not None and (reason := self._control.before(number, self._executor.view())):
+            why = "the cluster may be left like this" if self._changed else "nothing was changed"
+            seen = f"stopped after step {number - 1} of {len(self._plan.steps)}: {reason}"
+            raise StoppedSafe(seen, why=why, todo=self._ways_on())
         started = self._executor.now()
         self._tell("started", number, step)
         view = self._executor.view()  # a person may have taken an hour for the answer
@@ -186,21 +190,18 @@ class Runner:
             reply = self._do(number, step, view)
         except (WaitTimeout, OvnswapError) as error:
             self._finish(number, step, "failed", started, str(error))
-            raise self._failure(step, error) from error
+            if isinstance(error, OvnswapError):
+                raise
+            seen, why, todo = str(error), f"step {step.title!r} is not done", self._advice()
+            if not self._changed:
+                raise Refused(seen, why=f"{why}, and nothing was changed yet", todo=todo) from error
+            if step.repeatable:
+                raise Inconclusive(seen, why="whether the change will still happen is not known", todo=todo) from error
+            raise StepFailed(seen, why=why, todo=todo) from error
         if isinstance(step, Backup):
             with suppress(OSError):  # labs have no such file
                 self._size = max(self._size, Path(reply).stat().st_size)
         self._finish(number, step, "done", started, reply)
-
-    def _ask(self, number: int) -> None:
-        """Raises :class:`StoppedSafe` if the control wants to stop."""
-        reason = self._control.before(number, self._executor.view()) if self._control is not None else ""
-        if reason:
-            raise StoppedSafe(
-                f"stopped after step {number - 1} of {len(self._plan.steps)}: {reason}",
-                why="the cluster may be left like this" if self._changed else "nothing was changed",
-                todo=self._ways_on(),
-            )
 
     def _do(self, number: int, step: Step, view: ClusterView) -> str:
         for attempt in range(1, ATTEMPTS + 1):
@@ -222,22 +223,18 @@ class Runner:
 
     def _allowed(self, number: int, step: Step, view: ClusterView) -> ClusterView:
         """Wait until the precondition holds; returns the view in which it does."""
-        problem = step.blocked(view)
-        if problem is None:
+        if (problem := step.blocked(view)) is None:
             return view
         self._tell("waiting", number, step, problem.seen)
 
-        def ready() -> tuple[ClusterView, Problem | None] | None:
-            now = self._executor.view()
-            left = step.blocked(now)
-            return (now, left) if left is None or left.fatal else None
+        def ready() -> bool:
+            nonlocal view
+            left = step.blocked(view := self._executor.view())
+            return left is None or left.fatal
 
-        try:
-            view, left = self._executor.wait(ready, PATIENCE, problem.seen)
-        except WaitTimeout:
-            view = self._executor.view()
-            left = step.blocked(view)
-        if left is None:
+        with suppress(WaitTimeout):
+            self._executor.wait(ready, PATIENCE, problem.seen)
+        if (left := step.blocked(view)) is None:
             return view
         if not self._changed:
             raise Refused(left.seen, why=left.why, todo=left.todo)
@@ -250,9 +247,9 @@ class Runner:
             nonlocal last
             view = self._executor.view()
             waiting = step.pending(view)
-            if waiting is not None and waiting != last:
-                self._tell("waiting", number, step, waiting)
             if waiting is not None:
+                if waiting != last:
+                    self._tell("waiting", number, step, waiting)
                 step.tend(self._executor, view)
             last = waiting or ""
             return waiting is None
@@ -261,16 +258,6 @@ class Runner:
             self._executor.wait(done, step.deadline + (LOADS * self._size if step.loads else 0.0), step.title)
         except WaitTimeout as timeout:
             raise WaitTimeout(f"{step.title}: {last}" if last else timeout.reason, timeout.timeout) from None
-
-    def _failure(self, step: Step, error: Exception) -> OvnswapError:
-        if isinstance(error, OvnswapError):
-            return error
-        todo = self._advice()
-        if not self._changed:
-            return Refused(str(error), why=f"step {step.title!r} is not done, and nothing was changed yet", todo=todo)
-        if step.repeatable:
-            return Inconclusive(str(error), why="whether the change will still happen is not known", todo=todo)
-        return StepFailed(str(error), why=f"step {step.title!r} is not done", todo=todo)
 
     def _advice(self) -> str:
         """What to do where the step itself has no advice: what ``ovnswap status`` would name first."""
@@ -317,8 +304,7 @@ class Runner:
 
     def _tell(self, kind: str, number: int, step: Step, text: str = "") -> None:
         if self._watch is not None:
-            total = len(self._plan.steps)
-            self._watch(Progress(kind, number, total, step, self._executor.now(), text))
+            self._watch(Progress(kind, number, len(self._plan.steps), step, self._executor.now(), text))
 
 
 def has_way_back(verb: str, node: str) -> bool:

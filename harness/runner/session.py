@@ -13,7 +13,7 @@ from typing import TypeVar
 from harness.cluster import DATABASES, ClusterView, Database, health
 from harness.cluster.addresses import host_of
 from harness.cluster.client_history import History
-from harness.cluster.faults import PROPERTIES, Fault, FaultKind
+from harness.cluster.faults import PROPERTIES, FaultKind
 from harness.errors import OvnswapError, Refused
 from harness.executor import Capability, LabExecutor, Reply
 from harness.invariants import CATALOGUE, Act, Ending, EndState, Monitor, Property, RunContext
@@ -84,11 +84,6 @@ class Attempt:
     error: OvnswapError | None = None
 
 
-def is_forgetful(fault: Fault) -> bool:
-    """Whether a server may not know afterwards what it has acknowledged."""
-    return PROPERTIES[fault.kind].forgets
-
-
 class Observer:
     """Observes ``lab`` for ``monitor``."""
 
@@ -102,7 +97,9 @@ class Observer:
         self._heard = len(before)  # faults from before the beginning do not count
         self.last: ClusterView | None = None
         monitor.world.ordered = self._every_event
-        monitor.world.forgetful.update(node for _, fault, _ in before if is_forgetful(fault) for node in fault.nodes)
+        monitor.world.forgetful.update(
+            node for _, one, _ in before if PROPERTIES[one.kind].forgets for node in one.nodes
+        )
 
     def look(self, view: ClusterView) -> None:
         """Called after a look: passes it on, after everything that happened before it."""
@@ -117,21 +114,17 @@ class Observer:
 
     def catch_up(self) -> None:
         """Pass on the faults, and what servers wrote, since the last time."""
-        if self._hears_faults:
-            self._faults()
+        world = self.monitor.world
+        for at, fault, changed in self.lab.fired()[self._heard :] if self._hears_faults else ():
+            self._heard += 1
+            if changed:
+                world.disturbed = at
+                if PROPERTIES[fault.kind].forgets:
+                    world.forgetful.update(fault.nodes)
+                if fault.kind is FaultKind.STALE_DISK:
+                    world.put_back.update(dict.fromkeys(fault.nodes, at))
         if self._reads_files:
             self.monitor.raft(self.lab.raft_events())
-
-    def _faults(self) -> None:
-        fired = self.lab.fired()
-        for at, fault, changed in fired[self._heard :]:
-            if changed:
-                self.monitor.world.disturbed = at
-                if is_forgetful(fault):
-                    self.monitor.world.forgetful.update(fault.nodes)
-                if fault.kind is FaultKind.STALE_DISK:
-                    self.monitor.world.put_back.update(dict.fromkeys(fault.nodes, at))
-        self._heard = len(fired)
 
     def attended(self, executor: LabExecutor, actor: str = OPERATOR) -> Session:
         """A :class:`Session` of ``actor``. Scenarios of the first release open theirs in this way."""
@@ -195,15 +188,6 @@ class Session(ExecutorWrapper):
         self.observer.ended(how, reason, self.acts)
 
 
-def context_of(plan: Plan | None) -> RunContext:
-    """What properties have to know of ``plan``. Without one only the cluster is judged."""
-    if plan is None:
-        return RunContext()
-    leaves = plan.old.address if plan.old is not None else ""
-    comes = plan.new.address if plan.new is not None and plan.verb not in ("repair", "recover") else ""
-    return RunContext(leaves, comes, gated=plan.procedure == "guarded", waived=Wanted.like(plan).accept_stall)
-
-
 class JudgedSession(Session):
     """A session with a monitor of its own, which is shown every look as well. ``before`` is the first one.
 
@@ -219,7 +203,13 @@ class JudgedSession(Session):
         recorder: Recorder | None = None,
         own: Sequence[type[Property]] = (),
     ) -> None:
-        self.monitor = Monitor((*CATALOGUE, *own), context_of(plan))
+        context = RunContext()  # without a plan only the cluster is judged
+        if plan is not None:
+            leaves = plan.old.address if plan.old is not None else ""
+            comes = plan.new.address if plan.new is not None and plan.verb not in ("repair", "recover") else ""
+            waived = Wanted.like(plan).accept_stall
+            context = RunContext(leaves, comes, gated=plan.procedure == "guarded", waived=waived)
+        self.monitor = Monitor((*CATALOGUE, *own), context)
         super().__init__(executor, Observer(executor, self.monitor))
         self._tell = tell
         self._recorder = recorder

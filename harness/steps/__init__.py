@@ -62,15 +62,7 @@ __all__ += ["ConfirmEnd", "ConfirmJoined", "ConfirmKicked", "ConvertFile", "Cord
 __all__ += ["DeletePods", "Drain", "DrainNode", "ForgetNode", "FoundCluster", "KeepPodForLast", "KeepTogether", "Kick"]
 __all__ += ["Label", "Leave", "ListPods", "MakeRoom", "MoveMonitor", "PauseRollout", "Phase", "Problem", "Remove"]
 __all__ += ["RemoveChassis", "RemoveDirectory", "RemoveFile", "RemoveStale", "ResetAgents", "RestartOutdated"]
-__all__ += [
-    "RestartPod",
-    "RestartRollout",
-    "RestartWriter",
-    "RestoreBackup",
-    "ResumeRollout",
-    "RollNextPod",
-    "RolloutStatus",
-    "Scale",
-]
+__all__ += ["RestartPod", "RestartRollout", "RestartWriter", "RestoreBackup", "ResumeRollout", "RollNextPod"]
+__all__ += ["RolloutStatus", "Scale"]
 __all__ += ["ScaleIn", "ScaleMonitor", "SetAside", "SetEnv", "SetMinReadySeconds", "SetOldAside", "ShowStatus", "Sleep"]
 __all__ += ["Step", "StopCentral", "StopMachine", "Unlabel", "UpgradeChart", "UseConverted", "from_dict"]

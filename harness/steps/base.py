@@ -58,13 +58,13 @@ Touched = tuple[frozenset[str], frozenset[str]]
 
 
 class _Quoted:
-    """The fields of ``step`` as words of a shell."""
+    """The fields of a step, or of a view, as words of a shell."""
 
-    def __init__(self, step: Step) -> None:
-        self._step = step
+    def __init__(self, owner: Step | ClusterView) -> None:
+        self._owner = owner
 
     def __getattr__(self, name: str) -> str:
-        return word(str(getattr(self._step, name)))
+        return word(value if isinstance(value := getattr(self._owner, name), str) else str(value))
 
 
 @dataclass(frozen=True)
@@ -83,6 +83,8 @@ class Step:
     read_only: ClassVar[bool] = False
     heading: ClassVar[str] = ""
     """A few words for a table or a progress line."""
+    line: ClassVar[str] = ""
+    """What is typed, if that is one line; ``{1.namespace}`` is the cluster's."""
     undone: ClassVar[str] = "nothing to undo"
     """How to take it back, or why that can't be done."""
     done: ClassVar[str] = ""
@@ -110,7 +112,7 @@ class Step:
 
     def __init_subclass__(cls, **kwargs: Any) -> None:
         super().__init_subclass__(**kwargs)
-        if not cls.__name__.startswith("_"):  # others are what several steps have in common
+        if not cls.__name__.startswith("_") and cls.__module__ != __name__:  # these are what steps have in common
             REGISTRY[cls.__name__] = cls
 
     @property
@@ -120,7 +122,9 @@ class Step:
 
     def commands(self, view: ClusterView) -> tuple[str, ...]:
         """The exact lines an operator would type, for the cluster as seen in ``view``."""
-        raise NotImplementedError
+        if not self.line:
+            raise NotImplementedError
+        return (self.line.format(_Quoted(self), _Quoted(view)),)
 
     def done_when(self, view: ClusterView) -> str:
         """:attr:`done`, with what is known of the cluster."""
@@ -181,25 +185,27 @@ class Step:
     def as_dict(self) -> dict[str, Any]:
         """The step as plain data; :func:`from_dict` reads it back."""
         given = ((one, getattr(self, one.name)) for one in fields(self))
-        values = {one.name: _plain(value) for one, value in given if _LATER not in one.metadata or value != one.default}
+        values = {one.name: _plain(value) for one, value in given if not one.metadata or value != one.default}
         return {"step": type(self).__name__, **values}
+
+
+class Goal(Step):
+    """A step that is skipped where its "done when" holds already."""
+
+    def satisfied(self, view: ClusterView) -> bool:
+        return self.pending(view) is None
 
 
 def later(default: Any) -> Any:
     """A field that steps did not have when plans were first saved. While it has its ``default`` it is left out of the
     saved data, so that old plans can be read and keep their digests."""
-    return field(default=default, metadata={_LATER: True})
-
-
-_LATER = "later"
+    return field(default=default, metadata={"later": True})
 
 
 def _plain(value: Any) -> Any:
     if isinstance(value, Database):
         return value.value
-    if isinstance(value, tuple):
-        return [_plain(item) for item in value]
-    return value
+    return [_plain(item) for item in value] if isinstance(value, tuple) else value
 
 
 def from_dict(data: Mapping[str, Any]) -> Step:
@@ -212,16 +218,10 @@ def from_dict(data: Mapping[str, Any]) -> Step:
         raise ValueError(f"unknown step {name!r}")
     cls = REGISTRY[name]
     known = {field.name for field in fields(cls)}
-    needed = {field.name for field in fields(cls) if _LATER not in field.metadata}
+    needed = {field.name for field in fields(cls) if not field.metadata}
     given = {key: value for key, value in data.items() if key != "step"}
     if not needed <= set(given) <= known:
         raise ValueError(f"step {name} takes {sorted(known)}, not {sorted(given)}")
-    return cls(**{key: _read(key, value) for key, value in given.items()})
-
-
-def _read(key: str, value: Any) -> Any:
-    if key == "database":
-        return Database(value)
-    if isinstance(value, list):
-        return tuple(value)
-    return value
+    if "database" in given:
+        given["database"] = Database(given["database"])
+    return cls(**{key: tuple(value) if isinstance(value, list) else value for key, value in given.items()})

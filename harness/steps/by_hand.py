@@ -34,11 +34,8 @@ def node_commands(executor: Executor) -> NodeCommands:
 
 def await_gone(executor: Executor, names: tuple[str, ...], deadline: float = GONE) -> Reply:
     """Wait until no pod has one of ``names`` any more; the answer is kubectl's."""
-
-    def gone() -> bool:
-        return not {pod.name for pod in executor.view().pods}.intersection(names)
-
-    executor.wait(gone, deadline, f"{', '.join(names)} to be gone")
+    what = f"{', '.join(names)} to be gone"
+    executor.wait(lambda: all(pod.name not in names for pod in executor.view().pods), deadline, what)
     return Reply(0, "\n".join(f'pod "{name}" deleted' for name in names))
 
 
@@ -61,9 +58,8 @@ class Cordon(Step):
         node = view.node(self.node)
         return node is not None and node.unschedulable == self.unschedulable
 
-    def act(self, executor: Executor, view: ClusterView) -> Reply | None:
+    def act(self, executor: Executor, view: ClusterView) -> None:
         node_commands(executor).cordon(self.node, self.unschedulable)
-        return None
 
 
 @dataclass(frozen=True)
@@ -104,10 +100,8 @@ class Drain(Step):
     node: str
     address: str
     heading = "drain {0.node}"
+    line = "kubectl drain {0.node} --ignore-daemonsets"
     done = "no pod is left on {0.node} but those of DaemonSets"
-
-    def commands(self, view: ClusterView) -> tuple[str, ...]:
-        return (f"kubectl drain {word(self.node)} --ignore-daemonsets",)
 
     def undo(self, view: ClusterView) -> str:
         return f"kubectl uncordon {word(self.node)}"
@@ -132,17 +126,14 @@ class DeleteNode(Step):
     address: str
     heading = "delete node {0.node}"
     undone = "restart the kubelet on {0.node}: it registers the node again, without its labels"
+    line = "kubectl delete node {0.node}"
     done = "there is no node {0.node} any more"
-
-    def commands(self, view: ClusterView) -> tuple[str, ...]:
-        return (f"kubectl delete node {word(self.node)}",)
 
     def satisfied(self, view: ClusterView) -> bool:
         return view.node(self.node) is None
 
-    def act(self, executor: Executor, view: ClusterView) -> Reply | None:
+    def act(self, executor: Executor, view: ClusterView) -> None:
         node_commands(executor).delete_node(self.node)
-        return None
 
     def impact(self, forecast: Forecast) -> Impact:
         after = forecast.down(self.address)
@@ -185,11 +176,9 @@ class RemoveFile(Step):
     directory: str
     file: str
     heading = "remove {0.file} on {0.node}"
+    line = "mv {0.directory}/{0.file} /tmp"
     done = "{0.file} is not in {0.directory} on {0.node}"
     on_node = True
-
-    def commands(self, view: ClusterView) -> tuple[str, ...]:
-        return (f"mv {word(f'{self.directory}/{self.file}')} /tmp",)
 
     def act(self, executor: Executor, view: ClusterView) -> Reply | None:
         return executor.remove_directory(self.node, (self.file,))
@@ -208,9 +197,8 @@ class RestartRollout(Step):
     def commands(self, view: ClusterView) -> tuple[str, ...]:
         return (f"kubectl rollout restart {word(f'{self.kind.lower()}/{self.workload}')} -n {word(view.namespace)}",)
 
-    def act(self, executor: Executor, view: ClusterView) -> Reply | None:
+    def act(self, executor: Executor, view: ClusterView) -> None:
         node_commands(executor).restart_rollout(self.kind, self.workload)
-        return None
 
     def impact(self, forecast: Forecast) -> Impact:
         return Impact(forecast.worst_restart() if self.restarts_members else forecast, forecast)
@@ -229,7 +217,7 @@ class UpgradeChart(Step):
         given = " --set " + word("MASTER_NODES=" + "\\,".join(self.addresses)) if self.addresses else ""
         return (f"helm upgrade kube-ovn kubeovn/kube-ovn -n {word(view.namespace)}{given}",)
 
-    def act(self, executor: Executor, view: ClusterView) -> Reply | None:
+    def act(self, executor: Executor, view: ClusterView) -> None:
         labelled = sorted(view.labelled(), key=lambda node: node.name)
         listed = join_list(self.addresses or tuple(node.address for node in labelled))
         for workload in view.workloads:
@@ -238,7 +226,6 @@ class UpgradeChart(Step):
                     executor.set_env(workload.kind, workload.name, variable, listed)
             if workload.name == CENTRAL and workload.replicas != listed.count(",") + 1:
                 executor.scale(CENTRAL, listed.count(",") + 1)
-        return None
 
     def impact(self, forecast: Forecast) -> Impact:
         return Impact(forecast.worst_restart(), forecast)
@@ -290,9 +277,8 @@ class Sleep(Step):
     def commands(self, view: ClusterView) -> tuple[str, ...]:
         return (f"sleep {self.seconds:g}",)
 
-    def act(self, executor: Executor, view: ClusterView) -> Reply | None:
+    def act(self, executor: Executor, view: ClusterView) -> None:
         executor.sleep(self.seconds)
-        return None
 
 
 SILENT = 1.5
@@ -322,9 +308,8 @@ class KickSilent(Step):
         if pair is None:
             return None
         node, status = pair
-        found = tuple(
-            e for e in status.servers if not e.is_self and (e.last_msg_ms or 0) >= SILENT * status.election_timer
-        )
+        limit = SILENT * status.election_timer
+        found = tuple(entry for entry in status.servers if not entry.is_self and (entry.last_msg_ms or 0) >= limit)
         hears = len(status.servers) - len(found) >= majority(len(status.servers))
         return (node, found) if found and hears else None
 

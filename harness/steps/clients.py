@@ -13,9 +13,9 @@ from typing import ClassVar
 
 from harness.cluster import DATABASES, ClusterView, Fact, Pod, Workload, health, rollout_order
 from harness.errors import StepFailed
-from harness.executor import Executor, Reply
+from harness.executor import Executor
 from harness.steps import lines
-from harness.steps.base import MONITOR, Step, later
+from harness.steps.base import MONITOR, Goal, Step, later
 from harness.util.shell import word
 
 SECONDS = 30.0
@@ -23,7 +23,7 @@ SECONDS = 30.0
 
 
 @dataclass(frozen=True)
-class RestartOutdated(Step):
+class RestartOutdated(Goal):
     """Restart the pods of a DaemonSet that still have the old addresses, ``at_once`` nodes at a time.
 
     Does for OnDelete what a rolling update does by itself, and goes on past a node that is down, where a rolling update
@@ -50,9 +50,11 @@ class RestartOutdated(Step):
         pkg/controller/daemon/update.go)."""
         workload, where = view.workload(self.workload), f"-n {word(view.namespace)}"
         status = f"kubectl rollout status {word(f'daemonset/{self.workload}')} {where}"
-        takes = self._takes(view, workload)
+        seconds = self.seconds(view, workload) if workload is not None else 0.0
+        spoken = f"{seconds / 3600:.0f} hours" if seconds > 2 * 3600 else f"{seconds / 60:.0f} minutes"
+        takes = f"  # about {spoken} for {workload.current} nodes" if workload and seconds >= 10 * SECONDS else ""
         rolls = view.knows(Fact.CLIENTS) and (workload is None or workload.strategy == "RollingUpdate")
-        if rolls and not self._stuck(view) and not may_be_down(view):
+        if rolls and not _has_node_down(view) and not may_be_down(view):
             return (f"{status}{takes}",)
         of_it = f"kubectl get daemonset {word(self.workload)} {where} -o 'jsonpath={{.spec"
         addresses = '.spec.containers[*].env[?(@.name=="OVN_DB_IPS")].value}\''
@@ -74,51 +76,29 @@ class RestartOutdated(Step):
 
     def seconds(self, view: ClusterView, workload: Workload) -> float:
         at_once = self.at_once
-        if view.knows(Fact.CLIENTS) and workload.strategy == "RollingUpdate" and not self._stuck(view):
+        if view.knows(Fact.CLIENTS) and workload.strategy == "RollingUpdate" and not _has_node_down(view):
             at_once = max(workload.max_surge, workload.max_unavailable, 1)
         return SECONDS * -(-workload.current // at_once)
-
-    def _takes(self, view: ClusterView, workload: Workload | None) -> str:
-        """How long it takes, in words, if an operator would not wait for it."""
-        if workload is None or (seconds := self.seconds(view, workload)) < 10 * SECONDS:
-            return ""
-        hours = seconds > 2 * 3600
-        spoken = f"{seconds / 3600:.0f} hours" if hours else f"{seconds / 60:.0f} minutes"
-        return f"  # about {spoken} for {workload.current} nodes"
-
-    def _stuck(self, view: ClusterView) -> bool:
-        return any(not node.ready for node in view.nodes)
-
-    def outdated(self, view: ClusterView) -> tuple[Pod, ...]:
-        """Pods on live nodes that were made with the old addresses."""
-        workload = view.workload(self.workload)
-        if workload is None:
-            return ()
-        return tuple(pod for pod in rollout_order.outdated(view, workload) if on_live_node(view, pod))
-
-    def satisfied(self, view: ClusterView) -> bool:
-        return self.pending(view) is None
 
     def pending(self, view: ClusterView) -> str | None:
         workload = view.workload(self.workload)
         if workload is None:
             return None
-        if left := self.outdated(view):
+        if left := _outdated(view, self.workload):
             return f"pod {left[0].name} has the old addresses"
         pods = view.pods_of(workload.app)
         if not pods and workload.replicas:  # of a file that lacks them nothing follows
             return f"no pod of {self.workload} is listed"
-        unready = [pod for pod in pods if on_live_node(view, pod) and not pod.ready]
-        return f"pod {unready[0].name} is not Ready" if unready else None
+        return next((f"pod {pod.name} is not Ready" for pod in pods if on_live_node(view, pod) and not pod.ready), None)
 
-    def act(self, executor: Executor, view: ClusterView) -> Reply | None:
+    def act(self, executor: Executor, view: ClusterView) -> None:
         workload = view.workload(self.workload)
         if workload is None:
-            return None
+            return
         if workload.strategy == "RollingUpdate":
             self._watch(executor)
         restarted: list[str | None] = []
-        while left := self.outdated(executor.view())[: self.at_once]:
+        while left := _outdated(executor.view(), self.workload)[: self.at_once]:
             if again := next((pod for pod in left if restarted.count(pod.node) > 1), None):
                 raise StepFailed(
                     f"pod {again.name} came back with the old addresses",
@@ -127,8 +107,10 @@ class RestartOutdated(Step):
                     f"{word(workload.ref)} {word(f'pod/{again.name}')}",
                 )
             restarted += [pod.node for pod in left]
-            self._restart(executor, left, workload.app)
-        return None
+            for pod in left:
+                executor.delete_pod(pod.name)
+            what = f"{self.workload} on {', '.join(str(pod.node) for pod in left)} to be Ready again"
+            executor.wait(lambda: self._is_back(executor, left, workload.app), self.deadline, what)
 
     def _watch(self, executor: Executor) -> None:
         """Wait as long as the rollout makes progress, and no node is down: a thousand nodes take hours, and the
@@ -137,25 +119,19 @@ class RestartOutdated(Step):
         def progress() -> tuple[int, int]:
             """Old pods that it can still replace, and new ones by the status: in a big cluster only that tells."""
             workload = (view := executor.view()).workload(self.workload)
-            return 0 if self._stuck(view) else len(self.outdated(view)), workload.updated if workload else 0
+            old = 0 if _has_node_down(view) else len(_outdated(view, self.workload))
+            return old, workload.updated if workload else 0
 
         while (before := progress())[0]:
             what = f"the rollout of {self.workload} to go on"
             executor.wait(lambda: (now := progress())[0] < before[0] or now[1] > before[1], self.deadline, what)
 
-    def _restart(self, executor: Executor, pods: Sequence[Pod], app: str) -> None:
-        for pod in pods:
-            executor.delete_pod(pod.name)
-        gone, nodes = {pod.name for pod in pods}, {pod.node for pod in pods}
-
-        def back() -> bool:
-            view = executor.view()
-            live = {name for name in nodes if (node := view.node(name or "")) is not None and node.ready}
-            here = [pod for pod in view.pods_of(app) if pod.node in live]
-            return gone.isdisjoint(pod.name for pod in here) and {pod.node for pod in here if pod.ready} == live
-
-        where = ", ".join(str(pod.node) for pod in pods)
-        executor.wait(back, self.deadline, f"{self.workload} on {where} to be Ready again")
+    def _is_back(self, executor: Executor, pods: Sequence[Pod], app: str) -> bool:
+        """Whether each of these pods on a live node has a successor that is Ready."""
+        view = executor.view()
+        live = {pod.node for pod in pods if (node := view.node(pod.node or "")) is not None and node.ready}
+        here, gone = [pod for pod in view.pods_of(app) if pod.node in live], {pod.name for pod in pods}
+        return gone.isdisjoint(pod.name for pod in here) and {pod.node for pod in here if pod.ready} == live
 
 
 @dataclass(frozen=True)
@@ -176,7 +152,7 @@ class AwaitClients(Step):
 
     def commands(self, view: ClusterView) -> tuple[str, ...]:
         status = lines.rollout(view, "status", self.workload)
-        if may_be_down(view) or not all(node.ready for node in view.nodes):
+        if may_be_down(view) or _has_node_down(view):
             return (f"{status} --timeout=300s || true  # only pods of live nodes matter",)
         return (status,)
 
@@ -184,13 +160,22 @@ class AwaitClients(Step):
         workload = view.workload(self.workload)
         if workload is None:
             return None
-        if left := [pod for pod in rollout_order.outdated(view, workload) if on_live_node(view, pod)]:
+        if left := _outdated(view, self.workload):
             return f"pod {left[0].name} has the old addresses"
         here = [pod for pod in view.pods_of(workload.app) if pod.active and on_live_node(view, pod)]
-        unready = [pod for pod in here if not pod.ready]
-        if unready or not here:
-            return f"pod {unready[0].name} is not Ready" if unready else f"{self.workload} has no pod"
-        return None
+        if not here:
+            return f"{self.workload} has no pod"
+        return next((f"pod {pod.name} is not Ready" for pod in here if not pod.ready), None)
+
+
+def _has_node_down(view: ClusterView) -> bool:
+    return any(not node.ready for node in view.nodes)
+
+
+def _outdated(view: ClusterView, name: str) -> list[Pod]:
+    """That workload's pods on live nodes that were made with the old addresses."""
+    workload = view.workload(name)
+    return [pod for pod in rollout_order.outdated(view, workload) if on_live_node(view, pod)] if workload else []
 
 
 def may_be_down(view: ClusterView) -> bool:
@@ -245,9 +230,8 @@ class ScaleMonitor(Step):
         now = view.workload(MONITOR)
         return now is None or now.replicas == self.replicas
 
-    def act(self, executor: Executor, view: ClusterView) -> Reply | None:
+    def act(self, executor: Executor, view: ClusterView) -> None:
         executor.scale(MONITOR, self.replicas)
-        return None
 
 
 @dataclass(frozen=True)
@@ -270,7 +254,6 @@ class MoveMonitor(Step):
     def satisfied(self, view: ClusterView) -> bool:
         return not self._there(view)
 
-    def act(self, executor: Executor, view: ClusterView) -> Reply | None:
+    def act(self, executor: Executor, view: ClusterView) -> None:
         for name in self._there(view):
             executor.delete_pod(name)
-        return None

@@ -41,12 +41,9 @@ def with_workload(view: ClusterView, new: Workload) -> ClusterView:
 
 def labelled(view: ClusterView, name: str, key: str, value: str | None) -> ClusterView:
     """``view`` with a label of a node set, or removed (None)."""
-
-    def changed(before: dict[str, str]) -> dict[str, str]:
-        rest = {other: text for other, text in before.items() if other != key}
-        return rest if value is None else {**rest, key: value}
-
-    nodes = (replace(n, labels=changed(dict(n.labels))) if n.name == name else n for n in view.nodes)
+    labels = {**(node.labels if (node := view.node(name)) else {}), key: value}
+    kept = {other: text for other, text in labels.items() if text is not None}
+    nodes = (replace(one, labels=kept) if one.name == name else one for one in view.nodes)
     return replace(view, nodes=tuple(nodes))
 
 
@@ -72,7 +69,8 @@ def interchangeable(one: Step, other: Step) -> str:
     only_look = one.read_only and other.read_only
     touched, others = one.touches(), other.touches()
     if touched is None or others is None:
-        return "both only look" if only_look and not (_waits(one) and _waits(other)) else ""
+        both_wait = all(type(step).pending is not Step.pending for step in (one, other))
+        return "both only look" if only_look and not both_wait else ""
     (reads, writes), (others_reads, others_writes) = touched, others
     if _meet(writes, others_reads | others_writes) or _meet(others_writes, reads):
         return ""
@@ -82,7 +80,3 @@ def interchangeable(one: Step, other: Step) -> str:
 def _meet(written: frozenset[str], touched: frozenset[str]) -> bool:
     """Whether anything in ``written`` is ``touched``: a step that reads all labels reads each node's."""
     return bool(written & touched) or (LABELS in touched and any(one.startswith("label ") for one in written))
-
-
-def _waits(step: Step) -> bool:
-    return type(step).pending is not Step.pending

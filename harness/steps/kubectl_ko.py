@@ -7,6 +7,8 @@ then it tries ten times, a second apart.
 
 from __future__ import annotations
 
+from collections.abc import Callable
+
 from harness.cluster import ClusterView, Database, MemberStatus, Pod
 from harness.cluster.kube_ovn_releases import plugin_waits
 from harness.executor import Executor, Reply, WaitTimeout
@@ -42,34 +44,30 @@ def labelled_status(view: ClusterView, database: Database) -> MemberStatus | Non
     return next((status for node, status in view.statuses(database) if pod is not None and node == pod.node), None)
 
 
-def _find(executor: Executor, database: Database) -> Pod | Reply:
+def _run(executor: Executor, database: Database, command: Callable[[str], Reply]) -> Reply:
+    """``command`` on the node of the pod that the plugin finds."""
+
     def look() -> Pod | None:
         return labelled_pod(executor.view(), database)
 
     try:
         tries = TRIES if plugin_waits(executor.view().versions.kube_ovn) else 1
-        return executor.wait(look, tries - 1, f"pods labelled as leader of nb, sb and northd (for {database})")
+        pod = executor.wait(look, tries - 1, f"pods labelled as leader of nb, sb and northd (for {database})")
     except WaitTimeout:
         view = executor.view()
         missing = next((what for what in LEADER_LABELS if _first(view, what) is None), database.value)
         return Reply(1, f"{missing} leader not exists")
+    assert pod.node is not None, "a Running pod is bound"
+    return command(pod.node)
 
 
 def status(executor: Executor, database: Database) -> Reply:
     """``kubectl ko nb|sb status``."""
-    pod = _find(executor, database)
-    if isinstance(pod, Reply):
-        return pod
-    assert pod.node is not None, "a Running pod is bound"
-    reply = executor.status_text(database, pod.node)
+    reply = _run(executor, database, lambda node: executor.status_text(database, node))
     told = "\nstatus: " in reply.text  # a simulated storage is never damaged, and says nothing
     return Reply(reply.code, f"{reply.text.rstrip()}\nstatus: ok") if reply.ok and not told else reply
 
 
 def kick(executor: Executor, database: Database, server: str) -> Reply:
     """``kubectl ko nb|sb kick ID``."""
-    pod = _find(executor, database)
-    if isinstance(pod, Reply):
-        return pod
-    assert pod.node is not None, "a Running pod is bound"
-    return executor.kick(database, pod.node, server)
+    return _run(executor, database, lambda node: executor.kick(database, node, server))

@@ -12,9 +12,9 @@ from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, health
 from harness.cluster.addresses import host_of
 from harness.cluster.quorum import majority
 from harness.errors import Inconclusive
-from harness.executor import Executor, Reply, WaitTimeout
+from harness.executor import Executor, WaitTimeout
 from harness.steps import lines
-from harness.steps.base import Problem, Step
+from harness.steps.base import Goal, Problem
 
 SETTLE = 120.0
 """Cluster seconds that a step waits for one pod's fate to show: a removal may take a minute
@@ -28,12 +28,8 @@ def needed(view: ClusterView, host: str) -> Problem | None:
         alive, needed = len((health.live_hosts(view, database) - {host}).intersection(hosts)), majority(len(hosts))
         if host in hosts and alive < needed:
             seen = f"{database}: without {host} {alive} of {len(hosts)} servers live, {needed} are needed"
-            return Problem(
-                seen,
-                why="restarting it stops every write",
-                todo="add a member first: ovnswap plan add SPARE",
-                fatal=True,
-            )
+            todo = "add a member first: ovnswap plan add SPARE"
+            return Problem(seen, why="restarting it stops every write", todo=todo, fatal=True)
     return None
 
 
@@ -85,14 +81,12 @@ def hand_over(
 
     if node is None:
         return
-    try:
+    with suppress(WaitTimeout):
         executor.wait(settled, patience, f"leadership to leave {node}")
-    except WaitTimeout:
-        return
 
 
 @dataclass(frozen=True)
-class KeepTogether(Step):
+class KeepTogether(Goal):
     """See to it that the leaver and the newcomer do not lead one database each.
 
     While one replaces the other, no pod's NODE_IPS lists both, so no northd would reach both leaders, and nothing would
@@ -115,12 +109,8 @@ class KeepTogether(Step):
         name = pod.name if pod is not None else lines.placeholder("NEW POD")
         return tuple(lines.hand_over(view, name, database) for database in DATABASES)
 
-    def satisfied(self, view: ClusterView) -> bool:
-        return self.pending(view) is None
-
-    def act(self, executor: Executor, view: ClusterView) -> Reply | None:
+    def act(self, executor: Executor, view: ClusterView) -> None:
         self.tend(executor, view)
-        return None
 
     def tend(self, executor: Executor, view: ClusterView) -> None:
         leaders = leader_hosts(view)
@@ -129,8 +119,7 @@ class KeepTogether(Step):
 
     def pending(self, view: ClusterView) -> str | None:
         leaders = leader_hosts(view)
-        missing = [str(database) for database in DATABASES if database not in leaders]
-        if missing:
+        if missing := [database for database in DATABASES if database not in leaders]:
             return f"{missing[0]} has no leader"
         if too_far_apart(leaders.values(), (self.leaver, self.newcomer)):
             return f"{self.leaver} leads one database and {self.newcomer} the other"

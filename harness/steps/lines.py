@@ -158,9 +158,7 @@ def keep_for_last(view: ClusterView, mine: Pod, older: Sequence[Pod]) -> tuple[s
             found.append(f"if {BEFORE_COST}; then {delete}; fi  # only Kubernetes before 1.22 needs it")
         else:
             found += [*(hand_over(view, pod.name, database) for database in DATABASES), delete]
-        found.append(
-            f"kubectl wait pod -n {word(view.namespace)} -l app={CENTRAL} --for=condition=Ready --timeout=600s"
-        )
+        found.append(f"kubectl wait pod -n {namespace} -l app={CENTRAL} --for=condition=Ready --timeout=600s")
         found.append(look_until(view, f"the server at {pod.address} is a caught-up voter again in both"))
     known = "longest Ready already" if mine.ready_since is not None else "pods that were Ready before it go first"
     return tuple(found) or (f"kubectl get pod -n {namespace} {word(mine.name)} -o wide  # {known}",)

@@ -12,7 +12,7 @@ from harness.cluster.placement import is_reserved
 from harness.errors import StepFailed
 from harness.executor import Executor, Reply, WaitTimeout
 from harness.steps import lines
-from harness.steps.base import Phase, Problem, Step
+from harness.steps.base import Goal, Phase, Problem, Step
 from harness.steps.repair import refuse_last_copy
 from harness.util.shell import clean, word
 
@@ -25,12 +25,7 @@ SHOWS = 10.0
 
 def member_in(view: ClusterView, host: str) -> list[str]:
     """The databases whose leader has a server at ``host``, or that have no leader to ask."""
-    found = []
-    for database in DATABASES:
-        pair = view.leader(database)
-        if pair is None or pair[1].entry_at(host):
-            found.append(str(database))
-    return found
+    return [str(db) for db in DATABASES if (pair := view.leader(db)) is None or pair[1].entry_at(host)]
 
 
 @dataclass(frozen=True)
@@ -66,8 +61,7 @@ class ClearFiles(Step):
         return not files(self.node).databases
 
     def blocked(self, view: ClusterView) -> Problem | None:
-        still = member_in(view, self.address)
-        if still:
+        if still := member_in(view, self.address):
             return Problem(
                 f"{self.address} may still be a member of {' and '.join(still)}",
                 why="the files of a member hold its votes and acknowledged writes",
@@ -80,7 +74,13 @@ class ClearFiles(Step):
         return None
 
     def act(self, executor: Executor, view: ClusterView) -> Reply | None:
-        names = self._reached(executor)
+        def answers() -> NodeFiles | None:
+            return found if (found := executor.files(self.node)).names is not None else None
+
+        try:
+            names = executor.wait(answers, BOOTS_WITHIN, f"{self.node} to answer")
+        except WaitTimeout:
+            names = NodeFiles(self.node, None)
         node = view.node(self.node)
         if names.names is None and (node is None or not node.ready):
             return Reply(0, f"{self.node} can't be reached: clear {self.directory} there before it is labelled again")
@@ -90,24 +90,13 @@ class ClearFiles(Step):
         reply = executor.remove_directory(self.node)
         left = executor.files(self.node).databases
         if not reply.ok or left:
-            raise StepFailed(
-                f"files are left on {self.node}: {', '.join(left) or reply.text}", todo=self.commands(view)[0]
-            )
+            seen = f"files are left on {self.node}: {', '.join(left) or reply.text}"
+            raise StepFailed(seen, todo=self.commands(view)[0])
         return reply
-
-    def _reached(self, executor: Executor) -> NodeFiles:
-        def answers() -> NodeFiles | None:
-            found = executor.files(self.node)
-            return found if found.names is not None else None
-
-        try:
-            return executor.wait(answers, BOOTS_WITHIN, f"{self.node} to answer")
-        except WaitTimeout:
-            return executor.files(self.node)
 
 
 @dataclass(frozen=True)
-class AwaitPodOn(Step):
+class AwaitPodOn(Goal):
     """Wait until ovn-central has a pod on the newcomer's node. It may restart again and again, as its address is not
     listed yet."""
 
@@ -122,9 +111,6 @@ class AwaitPodOn(Step):
 
     def commands(self, view: ClusterView) -> tuple[str, ...]:
         return (lines.listed_on(view, self.node),)
-
-    def satisfied(self, view: ClusterView) -> bool:
-        return self.pending(view) is None
 
     def pending(self, view: ClusterView) -> str | None:
         pod = view.central_pod(self.node)
@@ -169,22 +155,6 @@ class ConfirmAddresses(Step):
         return None
 
 
-def _others_lists(view: ClusterView, value: str) -> tuple[str, ...]:
-    """Where nobody has told which workloads connect to ovn-central, there may be more than the plan has changed
-    (ovn-ic-controller, ovs-ovn-dpdk)."""
-    if view.knows(Fact.CLIENTS):
-        return ()
-    own = '{.metadata.name}: {.spec.template.spec.containers[*].env[?(@.name=="OVN_DB_IPS")].value}{"\\n"}'
-    form = f"jsonpath='{{range .items[*]}}{own}{{end}}'"
-    look = f"kubectl get deployment,daemonset -n {word(view.namespace)} -o {form}"
-    return (f"{look}  # until every list that is there is {clean(value)}",)
-
-
-def _who_has_the_label(view: ClusterView) -> str:
-    where = f"-l {word(view.label[0])} -o wide" if view.knows(Fact.LABEL) else "-o wide --show-labels"
-    return f"kubectl get node {where}"
-
-
 @dataclass(frozen=True)
 class ConfirmEnd(ConfirmAddresses):
     """The last look: NODE_IPS, OVN_DB_IPS of all workloads, replicas, members and labels are as this procedure has set
@@ -202,21 +172,25 @@ class ConfirmEnd(ConfirmAddresses):
         *("env ovs-ovn", "pods ovs-ovn", "env kube-ovn-controller", "pods kube-ovn-controller"),
     )
     writes = ()
-    changed = "UNCONFIRMED"
 
     def called(self, now: ClusterView, *, first: bool) -> str:
         return " ".join(("confirm_end", word(self.value), *(word(node.name) for node in now.labelled())))
 
-    def act(self, executor: Executor, view: ClusterView) -> Reply | None:
+    def act(self, executor: Executor, view: ClusterView) -> None:
         executor.sleep(SHOWS)
-        return None
 
     def commands(self, view: ClusterView) -> tuple[str, ...]:
-        return (*super().commands(view), *_others_lists(view, self.value), _who_has_the_label(view))
+        found = [*super().commands(view)]
+        if not view.knows(Fact.CLIENTS):  # there may be more than the plan has changed: ovn-ic-controller, ovs-ovn-dpdk
+            own = '{.metadata.name}: {.spec.template.spec.containers[*].env[?(@.name=="OVN_DB_IPS")].value}{"\\n"}'
+            form = f"jsonpath='{{range .items[*]}}{own}{{end}}'"
+            look = f"kubectl get deployment,daemonset -n {word(view.namespace)} -o {form}"
+            found.append(f"{look}  # until every list that is there is {clean(self.value)}")
+        where = f"-l {word(view.label[0])} -o wide" if view.knows(Fact.LABEL) else "-o wide --show-labels"
+        return (*found, f"kubectl get node {where}")
 
     def pending(self, view: ClusterView) -> str | None:
-        wrong = super().pending(view)
-        if wrong is not None:
+        if wrong := super().pending(view):
             return wrong
         for workload in view.workloads:
             found = split_list(workload.env.get("OVN_DB_IPS", ""))

@@ -27,11 +27,9 @@ class ListPods(Step):
 
     read_only: ClassVar[bool] = True
     heading = "list the pods"
+    line = "kubectl -n {1.namespace} get pod -o wide | grep central"
     done = "you know the node's address"
     reads = ("pods ovn-central",)
-
-    def commands(self, view: ClusterView) -> tuple[str, ...]:
-        return (f"kubectl -n {word(view.namespace)} get pod -o wide | grep central",)
 
 
 @dataclass(frozen=True)
@@ -77,10 +75,8 @@ class Kick(Step):
     def server(self, view: ClusterView) -> str | None:
         """What a reader types: the four-digit id that the status shows for the node's address, or that address where
         two servers show the same digits (OVSDB knows none of the two by them)."""
-        status = kubectl_ko.labelled_status(view, self.database)
-        if status is None:
-            pair = view.leader(self.database)
-            status = pair[1] if pair is not None else None
+        pair = view.leader(self.database)
+        status = kubectl_ko.labelled_status(view, self.database) or (pair[1] if pair is not None else None)
         entries = status.entry_at(self.address) if status is not None else ()
         if status is None or not entries:
             return None
@@ -107,9 +103,8 @@ class Kick(Step):
         try:
             return executor.wait(typed, self.deadline, self.title)
         except WaitTimeout:
-            raise StepFailed(
-                f"{self.title}: {last.text}", todo=by_plugin(executor.view(), self.database, "status")
-            ) from None
+            todo = by_plugin(executor.view(), self.database, "status")
+            raise StepFailed(f"{self.title}: {last.text}", todo=todo) from None
 
     def impact(self, forecast: Forecast) -> Impact:
         after = forecast.removed(self.database, host_of(self.address))
@@ -133,9 +128,8 @@ class ConfirmKicked(_Status):
         report = view.report(self.database, pod.node)
         if report is None or report.status is None:
             return f"{self.database} status: {report.error if report else 'no answer'}"
-        if report.status.entry_at(self.address):
-            return f"{self.address} is still in the {self.database} status"
-        return None
+        listed = report.status.entry_at(self.address)
+        return f"{self.address} is still in the {self.database} status" if listed else None
 
 
 @dataclass(frozen=True)
@@ -162,9 +156,7 @@ class CheckStatus(_Status):
     reads = ("raft {0.database}",)
 
     def pending(self, view: ClusterView) -> str | None:
-        if view.leader(self.database) is None:
-            return f"{self.database} has no leader"
-        return None
+        return f"{self.database} has no leader" if view.leader(self.database) is None else None
 
 
 @dataclass(frozen=True)
@@ -184,15 +176,14 @@ class Label(Step):
         return (f"kubectl label node {word(self.node)} {word(f'{self.key}={self.value}')}",)
 
     def undo(self, view: ClusterView) -> str:
-        return f"kubectl label node {word(self.node)} {word(f'{self.key}-')}"
+        return Unlabel(self.node, self.key).commands(view)[0]
 
     def satisfied(self, view: ClusterView) -> bool:
         node = view.node(self.node)
         return node is not None and node.labels.get(self.key) == self.value
 
-    def act(self, executor: Executor, view: ClusterView) -> Reply | None:
+    def act(self, executor: Executor, view: ClusterView) -> None:
         executor.label_node(self.node, self.key, self.value)
-        return None
 
     def done_when(self, view: ClusterView) -> str:
         return super().done_when(view) if view.knows(Fact.LABEL) else f"{self.node} has the label that places {CENTRAL}"
@@ -212,24 +203,21 @@ class Unlabel(Step):
     node: str
     key: str
     heading = "unlabel {0.node}"
+    line = "kubectl label node {0.node} {0.key}-"
     done = "{0.node} has no {0.key}"
     reads = ("paused",)
     writes = ("label {0.node}",)
     changed = "LEAVER-EARLY"
 
-    def commands(self, view: ClusterView) -> tuple[str, ...]:
-        return (f"kubectl label node {word(self.node)} {word(f'{self.key}-')}",)
-
     def undo(self, view: ClusterView) -> str:
-        return f"kubectl label node {word(self.node)} {word(f'{self.key}={view.label[1]}')}"
+        return Label(self.node, self.key, view.label[1]).commands(view)[0]
 
     def satisfied(self, view: ClusterView) -> bool:
         node = view.node(self.node)
         return node is not None and self.key not in node.labels
 
-    def act(self, executor: Executor, view: ClusterView) -> Reply | None:
+    def act(self, executor: Executor, view: ClusterView) -> None:
         executor.label_node(self.node, self.key, None)
-        return None
 
     def done_when(self, view: ClusterView) -> str:
         return super().done_when(view) if view.knows(Fact.LABEL) else f"{self.node} has no label that places {CENTRAL}"
@@ -269,9 +257,8 @@ class Scale(Step):
         workload = view.workload(self.workload)
         return workload is not None and workload.replicas == self.replicas
 
-    def act(self, executor: Executor, view: ClusterView) -> Reply | None:
+    def act(self, executor: Executor, view: ClusterView) -> None:
         executor.scale(self.workload, self.replicas)
-        return None
 
     def after(self, view: ClusterView) -> ClusterView:
         central = view.workload(CENTRAL)
@@ -329,9 +316,8 @@ class SetEnv(Step):
             return Problem(f"there is no {self.kind.lower()}/{self.workload}", fatal=True)
         return None
 
-    def act(self, executor: Executor, view: ClusterView) -> Reply | None:
+    def act(self, executor: Executor, view: ClusterView) -> None:
         executor.set_env(self.kind, self.workload, self.variable, self.value)
-        return None
 
     def after(self, view: ClusterView) -> ClusterView:
         before = view.workload(self.workload)
@@ -395,6 +381,7 @@ class DeletePods(Step):
 
     app: str
     heading = "delete pods app={0.app}"
+    line = "kubectl delete pod -n {1.namespace} -lapp={0.app}"
     done = "the pods with app={0.app} are Ready again"
     reads = ()
     writes = ("pods {0.workload}",)
@@ -402,9 +389,6 @@ class DeletePods(Step):
     @property
     def workload(self) -> str:
         return "ovs-ovn" if self.app == "ovs" else self.app
-
-    def commands(self, view: ClusterView) -> tuple[str, ...]:
-        return (f"kubectl delete pod -n {word(view.namespace)} {word(f'-lapp={self.app}')}",)
 
     def act(self, executor: Executor, view: ClusterView) -> Reply | None:
         return Reply(0, "\n".join(f'pod "{name}" deleted' for name in executor.delete_pods(self.app)))
@@ -418,13 +402,11 @@ class RemoveDirectory(Step):
     directory: str
     heading = "remove the files on {0.node}"
     undone = "none: the files are gone (a removed server's files are of no use to raft)"
+    line = "rm -rf {0.directory}"
     done = "{0.directory} on {0.node} is gone"
     on_node = True
     reads = ("raft nb", "raft sb")
     writes = ("files {0.node}",)
-
-    def commands(self, view: ClusterView) -> tuple[str, ...]:
-        return (f"rm -rf {word(self.directory)}",)
 
     def act(self, executor: Executor, view: ClusterView) -> Reply | None:
         return executor.remove_directory(self.node)
@@ -440,14 +422,12 @@ class CheckDirectory(Step):
     node: str
     directory: str
     heading = "check the files on {0.node}"
+    line = "rm -rf {0.directory}"
     done = "no database file is in {0.directory} on {0.node}"
     on_node = True
     only_if = "ovnnb_db.db or ovnsb_db.db is there"
     reads = ()
     writes = ("files {0.node}",)
-
-    def commands(self, view: ClusterView) -> tuple[str, ...]:
-        return (f"rm -rf {word(self.directory)}",)
 
     def act(self, executor: Executor, view: ClusterView) -> Reply | None:
         names = executor.files(self.node).names or ()

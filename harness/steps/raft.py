@@ -11,7 +11,7 @@ from harness.cluster.forecast import Forecast, Impact
 from harness.errors import Inconclusive, StepFailed
 from harness.executor import Executor, Reply
 from harness.steps import lines
-from harness.steps.base import Phase, Problem, Step, later
+from harness.steps.base import Goal, Phase, Problem, Step, later
 from harness.steps.foreseen import with_central
 from harness.steps.leadership import SETTLE
 from harness.util.shell import clean, word
@@ -71,7 +71,7 @@ class Backup(Step):
 
 
 @dataclass(frozen=True)
-class Remove(Step):
+class Remove(Goal):
     """Kick the server at ``address`` by its full sid, through the leader that all servers were asked for, and wait
     until every survivor has the removal committed.
 
@@ -117,9 +117,6 @@ class Remove(Step):
         others = (pod.name for pod in pods if pod.ready and pod.address in health.live_hosts(view, self.database))
         return leads or next(others, lines.placeholder("LEADER POD"))
 
-    def satisfied(self, view: ClusterView) -> bool:
-        return self.pending(view) is None
-
     def _ignored(self, view: ClusterView) -> set[str]:
         """Hosts whose servers may be in any state: the leaver's, and silent ones while only one database still has the
         leaver. Its pod fails the health check then, so that its other server stops, too: waiting could cost the
@@ -154,7 +151,8 @@ class Remove(Step):
         except Inconclusive as unknown:
             # The answer is lost, the kick may not be: pending() looks at every survivor before anything is repeated.
             return Reply(0, f"no answer ({unknown.seen}): looking")
-        if "failed to send" in reply.text and not self._leads(executor.view(), pair[0]):  # it did when we looked
+        now = executor.view().leader(self.database) if "failed to send" in reply.text else pair
+        if now is None or now[0] != pair[0]:  # it led when we looked
             executor.wait(lambda: self.blocked(executor.view()) is None, SETTLE, f"{self.database} to be in order")
             return self.act(executor, executor.view())
         if not reply.ok and "unknown server" not in reply.text and "in progress" not in reply.text:
@@ -165,10 +163,6 @@ class Remove(Step):
             )
         return reply
 
-    def _leads(self, view: ClusterView, node: str) -> bool:
-        pair = view.leader(self.database)
-        return pair is not None and pair[0] == node
-
     def _own_id(self, view: ClusterView, entry: ServerEntry | None) -> str | None:
         """What the server itself says: same database and same address, for four digits alone may be another's."""
         if entry is None:
@@ -178,8 +172,7 @@ class Remove(Step):
 
     def full_sid(self, executor: Executor, view: ClusterView, leader: str, entry: ServerEntry) -> str:
         """All 32 digits: from the server itself, else from the leader's file; else its address, which also will do."""
-        own = self._own_id(view, entry)
-        if own is not None:
+        if own := self._own_id(view, entry):
             return own
         in_file = executor.configuration(self.database, leader)
         sids = [sid for sid, at in in_file.items() if host_of(at) == self.address and sid.startswith(entry.sid4)]
@@ -194,7 +187,7 @@ class Remove(Step):
 
 
 @dataclass(frozen=True)
-class AwaitNotReady(Step):
+class AwaitNotReady(Goal):
     """Wait until Kubernetes has noticed that the pod on ``node`` is out: only then does a scale-down choose it."""
 
     node: str
@@ -218,14 +211,9 @@ class AwaitNotReady(Step):
         wait = f"kubectl wait {where} pod/{name} --for=condition=Ready=false --timeout=180s"
         return (f"{wait} || kubectl delete pod {where} {name}",)
 
-    def satisfied(self, view: ClusterView) -> bool:
-        return self.pending(view) is None
-
     def pending(self, view: ClusterView) -> str | None:
         pod = view.central_pod(self.node)
-        if pod is not None and pod.ready and not pod.terminating:
-            return f"pod {pod.name} is still Ready"
-        return None
+        return f"pod {pod.name} is still Ready" if pod is not None and pod.ready and not pod.terminating else None
 
 
 @dataclass(frozen=True)

@@ -16,7 +16,7 @@ from harness.cluster.chassis import found_by
 from harness.cluster.forecast import Forecast, Impact
 from harness.executor import Capability, Executor, NodeCommands, Reply
 from harness.steps import lines
-from harness.steps.base import Problem, Step
+from harness.steps.base import Goal, Problem, Step
 from harness.steps.by_hand import DeleteNode, Drain, node_commands
 from harness.steps.nodes import member_in
 from harness.util.shell import clean, word
@@ -33,8 +33,7 @@ LEFT_BEHIND = (
 
 def _is_member(view: ClusterView, address: str) -> Problem | None:
     """Why the node may not go yet."""
-    still = member_in(view, address)
-    if not still:
+    if not (still := member_in(view, address)):
         return None
     seen = f"{address} may still be a member of {' and '.join(still)}"
     why = "its servers would stay members that never answer, and the next loss would take the majority"
@@ -47,17 +46,12 @@ def _by_lab(executor: Executor) -> NodeCommands | None:
 
 
 @dataclass(frozen=True)
-class DrainNode(Drain):
+class DrainNode(Drain, Goal):
     """Evict the pods of a node that has left both databases, and keep new ones away."""
 
     deadline: ClassVar[float] = BY_A_PERSON
+    line = "kubectl drain {0.node} --ignore-daemonsets --delete-emptydir-data"
     done = "{0.node} is cordoned, and the command has ended"
-
-    def commands(self, view: ClusterView) -> tuple[str, ...]:
-        return (f"kubectl drain {word(self.node)} --ignore-daemonsets --delete-emptydir-data",)
-
-    def satisfied(self, view: ClusterView) -> bool:
-        return self.pending(view) is None
 
     def blocked(self, view: ClusterView) -> Problem | None:
         return _is_member(view, self.address)
@@ -67,10 +61,8 @@ class DrainNode(Drain):
 
     def pending(self, view: ClusterView) -> str | None:
         node = view.node(self.node)
-        if node is None or not node.ready:
-            return None  # nobody is there to end a pod
-        if node.unschedulable:
-            return None  # Kube-OVN's own pods tolerate that, and may come back
+        if node is None or not node.ready or node.unschedulable:
+            return None  # nobody is there to end a pod; or Kube-OVN's own pods, which tolerate a cordon, may come back
         return f"{self.node} still takes pods; please type: {self.commands(view)[0]}"
 
     def impact(self, forecast: Forecast) -> Impact:
@@ -78,7 +70,7 @@ class DrainNode(Drain):
 
 
 @dataclass(frozen=True)
-class StopMachine(Step):
+class StopMachine(Goal):
     """Stop the kubelet and ovn-controller on a node, and remove what Kube-OVN has left there: an ovn-controller that
     runs registers its chassis again."""
 
@@ -101,26 +93,20 @@ class StopMachine(Step):
     def undo(self, view: ClusterView) -> str:
         return f"systemctl start kubelet  # on {clean(self.node)}: Kube-OVN's pods make their files anew"
 
-    def satisfied(self, view: ClusterView) -> bool:
-        return self.pending(view) is None
-
     def blocked(self, view: ClusterView) -> Problem | None:
         return _is_member(view, self.address)
 
-    def act(self, executor: Executor, view: ClusterView) -> Reply | None:
+    def act(self, executor: Executor, view: ClusterView) -> None:
         if (lab := _by_lab(executor)) is not None:
             lab.stop_machine(self.node)
-        return None
 
     def pending(self, view: ClusterView) -> str | None:
         node = view.node(self.node)
         if node is None or not node.ready:
             return None
         drained = f"once kubectl drain {word(self.node)} has ended"
-        return f"the kubelet on {self.node} still runs; {drained}, please type there: {'; '.join(self._plain(view))}"
-
-    def _plain(self, view: ClusterView) -> list[str]:
-        return [line.partition("  # ")[0] for line in self.commands(view)]
+        typed = "; ".join(line.partition("  # ")[0] for line in self.commands(view))
+        return f"the kubelet on {self.node} still runs; {drained}, please type there: {typed}"
 
 
 @dataclass(frozen=True)
@@ -139,11 +125,9 @@ class RemoveChassis(Step):
         pod = next((pod.name for pod in view.pods_of(CENTRAL) if pod.ready and pod.node != self.node), None)
         column, table, match = found_by(self.node)
         where = pod or lines.placeholder("A POD")
-        find = lines.in_pod(
-            view, where, f"ovn-sbctl --no-leader-only --bare --columns={column} find {table} {word(match)}"
-        )
-        delete = lines.in_pod(view, where, "ovn-sbctl --no-leader-only chassis-del $c")
-        return (f"for c in $({find}); do {delete}; done",)
+        sbctl = lines.in_pod(view, where, "ovn-sbctl --no-leader-only")
+        find = f"{sbctl} --bare --columns={column} find {table} {word(match)}"
+        return (f"for c in $({find}); do {sbctl} chassis-del $c; done",)
 
     def idle(self, view: ClusterView, files: Callable[[str], NodeFiles]) -> bool:
         return True  # it looks first, and no view tells what it will find
@@ -164,7 +148,6 @@ class ForgetNode(DeleteNode):
     """Delete the Node object of a machine that has left both databases and is stopped."""
 
     deadline: ClassVar[float] = BY_A_PERSON
-    done = "there is no node {0.node} any more"
 
     def blocked(self, view: ClusterView) -> Problem | None:
         node = view.node(self.node)
@@ -172,10 +155,9 @@ class ForgetNode(DeleteNode):
             return Problem(f"the kubelet on {self.node} still runs", why="it would register the node again")
         return _is_member(view, self.address)
 
-    def act(self, executor: Executor, view: ClusterView) -> Reply | None:
+    def act(self, executor: Executor, view: ClusterView) -> None:
         if (lab := _by_lab(executor)) is not None:
             lab.delete_node(self.node)
-        return None
 
     def pending(self, view: ClusterView) -> str | None:
         return None if self.satisfied(view) else f"please type: {self.commands(view)[0]}"

@@ -15,7 +15,7 @@ from harness.cluster.addresses import join_list, split_list
 from harness.cluster.forecast import Forecast, Impact
 from harness.cluster.placement import is_reserved
 from harness.errors import OvnswapError, StepFailed
-from harness.executor import Executor, Reply
+from harness.executor import Executor
 from harness.steps import lines
 from harness.steps.base import Phase, Problem, Step, Touched, later
 from harness.steps.foreseen import pod_on, with_central
@@ -52,9 +52,8 @@ class SetMinReadySeconds(Step):
         workload = view.workload(self.workload)
         return workload is not None and workload.min_ready_seconds == self.seconds
 
-    def act(self, executor: Executor, view: ClusterView) -> Reply | None:
+    def act(self, executor: Executor, view: ClusterView) -> None:
         executor.patch_rollout(self.workload, min_ready_seconds=self.seconds)
-        return None
 
 
 @dataclass(frozen=True)
@@ -63,6 +62,7 @@ class PauseRollout(Step):
 
     workload: str
     heading = "pause {0.workload}"
+    line = "kubectl rollout pause deployment/{0.workload} -n {1.namespace}"
     done = "{0.workload} is paused"
     reads = ("brake",)
     writes = ("paused",)
@@ -71,9 +71,6 @@ class PauseRollout(Step):
     def called(self, now: ClusterView, *, first: bool) -> str:
         return "hold" if self.workload == CENTRAL else ""
 
-    def commands(self, view: ClusterView) -> tuple[str, ...]:
-        return (lines.rollout(view, "pause", self.workload),)
-
     def undo(self, view: ClusterView) -> str:
         return lines.rollout(view, "resume", self.workload)
 
@@ -81,9 +78,8 @@ class PauseRollout(Step):
         workload = view.workload(self.workload)
         return workload is not None and workload.paused
 
-    def act(self, executor: Executor, view: ClusterView) -> Reply | None:
+    def act(self, executor: Executor, view: ClusterView) -> None:
         executor.pause(self.workload)
-        return None
 
 
 def hold(executor: Executor, view: ClusterView, workload: str = CENTRAL) -> None:
@@ -105,6 +101,7 @@ class ResumeRollout(Step):
 
     workload: str
     heading = "resume {0.workload}"
+    line = "kubectl rollout resume deployment/{0.workload} -n {1.namespace}"
     done = "{0.workload} is not paused, and no pod restarts"
     reads = ("pods ovn-central",)
     writes = ("paused",)
@@ -112,9 +109,6 @@ class ResumeRollout(Step):
 
     def called(self, now: ClusterView, *, first: bool) -> str:
         return "resume" if self.workload == CENTRAL else ""
-
-    def commands(self, view: ClusterView) -> tuple[str, ...]:
-        return (lines.rollout(view, "resume", self.workload),)
 
     def satisfied(self, view: ClusterView) -> bool:
         workload = view.workload(self.workload)
@@ -128,9 +122,8 @@ class ResumeRollout(Step):
             return Problem(f"pods of the old template are left: {names}", why="resuming would restart them unwatched")
         return None
 
-    def act(self, executor: Executor, view: ClusterView) -> Reply | None:
+    def act(self, executor: Executor, view: ClusterView) -> None:
         executor.resume(self.workload)
-        return None
 
 
 @dataclass(frozen=True)
@@ -172,14 +165,12 @@ class KeepPodForLast(Step):
         mine = view.central_pod(self.node)
         kept = rollout_order.KEEP_COST if mine is None else rollout_order.cost_to_keep(view, mine)
         restarted = [] if rollout_order.has_deletion_cost(view) else [pod.name for pod in self.older(view)]
-        pods = []
-        for pod in view.pods_of(CENTRAL):
+        pods = list(view.pods_of(CENTRAL))
+        for at, pod in enumerate(pods):
             if pod.node == self.node:
-                pods.append(replace(pod, annotations={**pod.annotations, rollout_order.DELETION_COST: str(kept)}))
+                pods[at] = replace(pod, annotations={**pod.annotations, rollout_order.DELETION_COST: str(kept)})
             elif pod.name in restarted:
-                pods.append(replace(pod, ready_since=view.at + 1.0 + restarted.index(pod.name)))
-            else:
-                pods.append(pod)
+                pods[at] = replace(pod, ready_since=view.at + 1.0 + restarted.index(pod.name))
         return with_central(view, pods)
 
     def commands(self, view: ClusterView) -> tuple[str, ...]:
@@ -207,17 +198,14 @@ class KeepPodForLast(Step):
             return Problem(f"pod {mine.name} is not Ready", why="a rollout deletes such a pod first")
         return Problem(found[0], why="a pod may only be restarted while all servers are in order") if found else None
 
-    def act(self, executor: Executor, view: ClusterView) -> Reply | None:
+    def act(self, executor: Executor, view: ClusterView) -> None:
         mine = view.central_pod(self.node)
         if mine is None:
-            return None
+            return
         if rollout_order.may_have_deletion_cost(view):
             executor.annotate_pod(mine.name, rollout_order.DELETION_COST, str(rollout_order.cost_to_keep(view, mine)))
-        if rollout_order.has_deletion_cost(view):
-            return None
-        while older := self.older(executor.view()):
+        while not rollout_order.has_deletion_cost(view) and (older := self.older(executor.view())):
             restart_one(executor, older[0], self.deadline, self.apart)
-        return None
 
     def impact(self, forecast: Forecast) -> Impact:
         return Impact(forecast.worst_restart() if self.restarts else forecast, forecast)
@@ -251,6 +239,10 @@ class Stage(Enum):
 
 
 ROLLED = (Stage.GOES_ON, Stage.HELD)
+
+
+def _next_victim(view: ClusterView) -> Pod | None:
+    return rollout_order.next_victim(view, central) if (central := view.workload(CENTRAL)) is not None else None
 
 
 @dataclass(frozen=True)
@@ -294,8 +286,7 @@ class RollNextPod(Step):
         return f"roll_next {left}" + (f" {word(self.last)}" if self.last else "")
 
     def after(self, view: ClusterView) -> ClusterView:
-        central = view.workload(CENTRAL)
-        victim = rollout_order.next_victim(view, central) if central is not None else None
+        central, victim = view.workload(CENTRAL), _next_victim(view)
         if central is None or victim is None:
             return view
         new = replace(victim, env=central.env, annotations={}, ready=True, ready_since=view.at + 100.0 + self.number)
@@ -310,25 +301,22 @@ class RollNextPod(Step):
         return with_central(view, (new if pod is victim else pod for pod in pods))
 
     def commands(self, view: ClusterView) -> tuple[str, ...]:
-        workload = view.workload(CENTRAL)
-        victim = rollout_order.next_victim(view, workload) if workload is not None else None
+        victim = _next_victim(view)
         comes = view.node_at(self.newcomer) if self.newcomer else view.node(victim.node or "") if victim else None
         leaves = self.takes_away(victim)
         return lines.roll(view, victim, None if leaves else comes, self.newcomer, leaves=leaves)
 
     def takes_away(self, victim: Pod | None) -> bool:
         """Whether this step deletes the leaver's pod, whose replacement has no node."""
-        return bool(self.leaver) and (
-            self.number == self.total or (victim is not None and victim.address == self.leaver)
-        )
+        is_its = victim is not None and victim.address == self.leaver
+        return bool(self.leaver) and (is_its or self.number == self.total)
 
     def undo(self, view: ClusterView) -> str:
         """A newcomer that votes can only be removed. Otherwise the old addresses come back while the rollout is held,
         so that no further pod gets the new ones."""
         if self.newcomer:
             return f"it is a member now: `ovnswap plan remove {word(view.name_at(self.newcomer))}` takes it out again"
-        central = view.workload(CENTRAL)
-        victim = rollout_order.next_victim(view, central) if central is not None else None
+        victim = _next_victim(view)
         before = split_list(victim.env.get("NODE_IPS", "")) if victim is not None else ()
         (back,) = SetEnv("Deployment", CENTRAL, "NODE_IPS", before).commands(view)
         return f"{back} && {lines.rollout(view, 'resume', CENTRAL)}" if before else "nothing to undo"
@@ -340,8 +328,7 @@ class RollNextPod(Step):
             return Stage.OUTDATED
         left = outdated = rollout_order.outdated(view, workload)
         whole = sum(pod.active for pod in view.pods_of(CENTRAL)) >= workload.replicas
-        if not whole:
-            # These do not count: their ReplicaSet is about to make others of the old template.
+        if not whole:  # these do not count: their ReplicaSet is about to make others of the old template
             left += rollout_order.refused(view, workload)
         if len(left) > self.total - self.number or (self.newcomer and self.newcomer in [pod.address for pod in left]):
             return Stage.OUTDATED
@@ -363,22 +350,13 @@ class RollNextPod(Step):
         # Until its pod is deleted, the leaver is a member like the others. If it has just lost its files, it comes back
         # as a new server, and then its pod must stay.
         ignore = {self.newcomer, "" if self.last else self.leaver} - {""}
-        found = health.all_problems(view, ignore=ignore)
-        if found and not self.accept_stall:
+        if not self.accept_stall and (found := health.all_problems(view, ignore=ignore)):
             return Problem(found[0], why="a pod may only be restarted while all other servers are in order")
         fresh = [p for p in view.pods_of(CENTRAL) if p.active and rollout_order.is_updated(p, workload)]
         if waiting := [p for p in fresh if not p.ready and p.node is not None]:
             return Problem(f"pod {waiting[0].name} is not Ready yet")
-        for victim in rollout_order.next_victims(view, workload):
-            problem = (
-                self._wrong_victim(view, workload, victim)
-                or self._not_the_newcomer(view, victim)
-                or self._costs_quorum(view, workload)
-                or self._shut_out(view, workload, victim)
-            )
-            if problem is not None:
-                return problem
-        return None
+        stay = (self._must_stay(view, workload, victim) for victim in rollout_order.next_victims(view, workload))
+        return next(filter(None, stay), None)
 
     def _misplaced(self, view: ClusterView) -> Problem | None:
         """Whether a member's new pod would not be made, find no node, or one where it can't start."""
@@ -403,13 +381,28 @@ class RollNextPod(Step):
                 return Problem(seen, "a member has no pod", todo, fatal=True)
         return None
 
-    def _shut_out(self, view: ClusterView, workload: Workload, victim: Pod) -> Problem | None:
-        """Refuses if a member's new pod would not find its address in its own NODE_IPS, and never start."""
-        host = victim.address
-        listed = split_list(workload.env.get("NODE_IPS", ""))
-        if host is None or host in listed or host == self.leaver:
+    def _must_stay(self, view: ClusterView, workload: Workload, victim: Pod) -> Problem | None:
+        """Why ``victim``, which the rollout may take next, must not go now."""
+        early = victim.node == self.last and self.number != self.total
+        if early and not rollout_order.goes_last(view, workload, self.last):
+            return Problem(
+                f"the pod on {self.last} would be deleted before the others",
+                why="its replacement has nowhere to go and the rollout would stop with the others on the old addresses",
+                todo=f"delete another {CENTRAL} pod than {victim.name} (kubectl delete pod -n {word(view.namespace)} "
+                "POD), wait until its successor is Ready, then run the same command again",
+            )
+        host, listed = victim.address, split_list(workload.env.get("NODE_IPS", ""))
+        if host is None or host not in health.all_member_hosts(view):  # a server that is restarting is still a member
             return None
-        if all(host not in health.member_hosts(view, database) for database in DATABASES):
+        if self.newcomer not in ("", host) and not all(health.is_voter(view, db, self.newcomer) for db in DATABASES):
+            return Problem(  # it is not Ready, and such a pod goes first
+                f"the pod on {victim.node}, a member, would be replaced before the newcomer's",
+                why="members may only be restarted when the newcomer votes",
+                todo="wait until every member's pod is Ready",
+            )
+        if not self.accept_stall and (problem := needed(view, host)):
+            return problem
+        if host in listed or host == self.leaver:
             return None
         return Problem(
             f"NODE_IPS of {CENTRAL} is {join_list(listed)}, without {host}, whose pod would be replaced now",
@@ -418,45 +411,11 @@ class RollNextPod(Step):
             fatal=True,
         )
 
-    def _wrong_victim(self, view: ClusterView, workload: Workload, victim: Pod) -> Problem | None:
-        if victim.node != self.last or self.number == self.total:
-            return None
-        if rollout_order.goes_last(view, workload, self.last):
-            return None
-        return Problem(
-            f"the pod on {self.last} would be deleted before the others",
-            why="its replacement has nowhere to go and the rollout would stop with the others on the old addresses",
-            todo=f"delete another {CENTRAL} pod than {victim.name} (kubectl delete pod -n {word(view.namespace)} POD), "
-            "wait until its successor is Ready, then run the same command again",
-        )
-
-    def _not_the_newcomer(self, view: ClusterView, victim: Pod) -> Problem | None:
-        """Refuses to go on if another pod than the newcomer's (or the dead one that it replaces) is not Ready, as that
-        one would be deleted first."""
-        if not self.newcomer or victim.address in (None, self.newcomer):
-            return None
-        # A member whose servers are just restarting is still a member.
-        if all(victim.address not in health.member_hosts(view, database) for database in DATABASES):
-            return None
-        if all(health.is_voter(view, database, self.newcomer) for database in DATABASES):
-            return None
-        return Problem(
-            f"the pod on {victim.node}, a member, would be replaced before the newcomer's",
-            why="members may only be restarted when the newcomer votes",
-            todo="wait until every member's pod is Ready",
-        )
-
-    def _costs_quorum(self, view: ClusterView, workload: Workload) -> Problem | None:
-        hosts = () if self.accept_stall else (pod.address for pod in rollout_order.next_victims(view, workload))
-        problems = (needed(view, host) for host in hosts if host is not None)
-        return next((problem for problem in problems if problem is not None), None)
-
-    def act(self, executor: Executor, view: ClusterView) -> Reply | None:
+    def act(self, executor: Executor, view: ClusterView) -> None:
         if (stage := self.stage(view)) in ROLLED:
             executor.pause(CENTRAL)  # whatever an old look shows
-            return None
-        workload = view.workload(CENTRAL)
-        victim = rollout_order.next_victim(view, workload) if workload is not None else None
+            return
+        workload, victim = view.workload(CENTRAL), _next_victim(view)
         if stage is Stage.OUTDATED:
             if workload is not None and victim is not None and rollout_order.must_be_chosen(view, workload, victim):
                 # Otherwise chance may take another pod, which may be a leader's by then.
@@ -465,7 +424,7 @@ class RollNextPod(Step):
             # Handing over takes seconds, in which another member may have been lost: look again.
             executor.wait(lambda: self.blocked(executor.view()) is None, SETTLE, "all other servers to be in order")
             if self.stage(executor.view()) is Stage.HELD:
-                return None  # somebody has put NODE_IPS back; a later step reports it
+                return  # somebody has put NODE_IPS back; a later step reports it
 
         def replaced() -> bool:
             now = executor.view()
@@ -481,7 +440,6 @@ class RollNextPod(Step):
         finally:
             # Also on a timeout and on Ctrl-C: otherwise the rollout would go on to the next member.
             hold(executor, view)
-        return None
 
     def pending(self, view: ClusterView) -> str | None:
         workload = view.workload(CENTRAL)
@@ -502,14 +460,11 @@ class RollNextPod(Step):
         if unready:
             restarts = unready[0].restarts
             return f"pod {unready[0].name} is not Ready" + (f" ({restarts} restarts)" if restarts else "")
-        if self.newcomer:
-            missing = [str(db) for db in DATABASES if not health.is_voter(view, db, self.newcomer)]
-            if missing:
-                return f"{self.newcomer} is not a caught-up voter in {' and '.join(missing)}"
-        found = health.all_problems(view, ignore=(self.leaver,) if left else ())
-        if found or not self.apart:
-            return found[0] if found else None
-        return KeepTogether(*self.apart).pending(view)
+        if missing := [str(db) for db in DATABASES if self.newcomer and not health.is_voter(view, db, self.newcomer)]:
+            return f"{self.newcomer} is not a caught-up voter in {' and '.join(missing)}"
+        if found := health.all_problems(view, ignore=(self.leaver,) if left else ()):
+            return found[0]
+        return KeepTogether(*self.apart).pending(view) if self.apart else None
 
     def tend(self, executor: Executor, view: ClusterView) -> None:
         """The pod's restart is an election for what it led: its outcome can part the two that may not be parted."""
@@ -519,8 +474,7 @@ class RollNextPod(Step):
             KeepTogether(*self.apart).tend(executor, view)
 
     def impact(self, forecast: Forecast) -> Impact:
-        if self.newcomer:
-            # While the newcomer joins it counts in the configuration before it carries anything.
+        if self.newcomer:  # while it joins, it counts in the configuration before it carries anything
             joined = forecast.added(self.newcomer)
             return Impact(joined.down(self.newcomer), joined)
         if self.leaver and self.number == self.total:
@@ -590,25 +544,19 @@ class MakeRoom(Scale):
         workload = view.workload(self.workload)
         if workload is None:
             return Problem(f"there is no deployment/{self.workload}", fatal=True)
-        found = health.all_problems(view, ignore=(self.leaver,))
-        if found:
+        if found := health.all_problems(view, ignore=(self.leaver,)):
             return Problem(found[0], why="a pod may only be restarted while all other servers are in order")
-        for pod in rollout_order.scale_in_victims(view, workload):
-            if pod.address is not None and (problem := needed(view, pod.address)) is not None:
-                return problem
-        return None
+        stay = (needed(view, pod.address) for pod in rollout_order.scale_in_victims(view, workload) if pod.address)
+        return next(filter(None, stay), None)
 
-    def act(self, executor: Executor, view: ClusterView) -> Reply | None:
+    def act(self, executor: Executor, view: ClusterView) -> None:
         workload = view.workload(self.workload)
-        goes = (
-            [pod for pod in rollout_order.scale_in_victims(view, workload) if pod.node] if workload is not None else []
-        )
-        if goes:
-            hand_over(executor, goes[0].node)
+        victims = rollout_order.scale_in_victims(view, workload) if workload is not None else ()
+        if node := next((pod.node for pod in victims if pod.node), None):
+            hand_over(executor, node)
             # Handing over takes seconds in which another member may have been lost: look again.
             executor.wait(lambda: self.blocked(executor.view()) is None, SETTLE, "all other servers to be in order")
         executor.scale(self.workload, self.replicas)
-        return None
 
     def pending(self, view: ClusterView) -> str | None:
         if not self.satisfied(view):
@@ -616,8 +564,7 @@ class MakeRoom(Scale):
         pods = [pod for pod in view.pods_of(CENTRAL) if pod.active]
         if len(pods) != self.replicas:
             return f"pods of {CENTRAL}: {len(pods)}, not {self.replicas} yet"
-        unready = next((pod for pod in pods if not pod.ready), None)
-        if unready is not None:
+        if unready := next((pod for pod in pods if not pod.ready), None):
             return f"pod {unready.name} is not Ready"
         return next(iter(health.all_problems(view, ignore=(self.leaver,))), None)
 

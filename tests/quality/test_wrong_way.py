@@ -99,7 +99,7 @@ PLANTED = {
         interference.test_an_election_takes_as_long_as_the_servers_timers_say,
     ),
     "a lock that two take at once": Planted(
-        "harness.executors.kube.lease:Lock._body",
+        "harness.executors.kube.lease:_put",
         'meta["resourceVersion"] = item["metadata"]["resourceVersion"]',
         "pass",
         lock.test_of_two_that_have_both_seen_the_free_lock_one_gets_it,

@@ -638,9 +638,8 @@ def test_a_member_whose_absence_costs_the_majority_is_not_restarted() -> None:
 
 
 def test_ghosts_count_against_a_restart_even_if_a_stall_is_accepted_elsewhere() -> None:
-    cluster = rolling(healthy(3)).ghost(NB, B)
-    step = RollNextPod(1, 3, last=A)
-    problem = step._costs_quorum(cluster.view(), cluster.workloads["ovn-central"])
+    view = rolling(healthy(3)).ghost(NB, B).view()
+    problem = RollNextPod(1, 3, last=A)._must_stay(view, view.workload("ovn-central"), view.central_pod(C))
     assert problem is not None, "four configured, three live: without one of them two are not enough"
     assert problem.fatal
 

@@ -70,20 +70,14 @@ class BigCluster:
         old = [pod for pod in self._agents.values() if pod.app == daemon.app and not self._is_new(pod)]
         if self._restarting or daemon == self._listed.get(daemon.app):
             return True
-        if not any(
-            self._is_up(pod.node) for pod in old
-        ):  # old pods that nobody remembers are on nodes that have joined
+        if not any(self._is_up(pod.node) for pod in old):  # old pods that nobody remembers are on new nodes
             changed = daemon.app not in self._listed or daemon.env != self._listed[daemon.app].env
             return not changed or daemon.replicas - daemon.updated <= len(old)
         if daemon.updated == daemon.ready == daemon.replicas:
-            item = self._objects.find(
-                "DaemonSet", self._namespace, daemon.name
-            )  # the status may be of the old template
-            if item is not None and kube_objects.is_rolled_out(item):
-                for pod in old:  # it stands for its successor, whose name nobody needs
-                    self._agents[pod.name] = replace(
-                        pod, env=daemon.env, phase="Running", ready=True, terminating=False
-                    )
+            item = self._objects.find("DaemonSet", self._namespace, daemon.name)
+            if item is not None and kube_objects.is_rolled_out(item):  # otherwise the status is of the old template
+                new = (replace(pod, env=daemon.env, phase="Running", ready=True, terminating=False) for pod in old)
+                self._agents |= {pod.name: pod for pod in new}  # each stands for its successor, whose name nobody needs
         return now - self._status_changed < STANDS_STILL
 
     def _is_new(self, pod: Pod) -> bool:
@@ -105,9 +99,8 @@ class BigCluster:
         pods = [
             kube_objects.pod(one, kube_objects.container_with(one["spec"], "OVN_DB_IPS"), self._origin) for one in items
         ]
-        self._agents = {name: pod for name, pod in self._agents.items() if pod.node != node} | {
-            pod.name: pod for pod in pods
-        }
+        others = [pod for pod in self._agents.values() if pod.node != node]
+        self._agents = {pod.name: pod for pod in (*others, *pods)}
         if pods and not any(pod.ready for pod in pods):
             self._ask_node(node)
         return self._is_up(node) and not (pods and all(map(self._is_new, pods)))

@@ -2,20 +2,19 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-from typing import Any
+from contextlib import suppress
 
 from harness.cluster import CENTRAL
 from harness.cluster.deployed import ONLY, Installation, describe, hosted
 from harness.errors import BadInput, Refused
+from harness.executors.door import Object
 from harness.executors.kube.api import Api, Failure
 
 __all__ = ["CENTRAL", "NAMESPACES", "ONLY", "Installation", "describe", "find", "identify"]
 
+_NAMED = f"metadata.name={CENTRAL}"
 NAMESPACES = ("kube-system", "cozy-kubeovn", "kube-ovn")
 """Where to look when the role may not list Deployments of all namespaces."""
-
-Object = Mapping[str, Any]
 
 
 def identify(api: Api, allowed: str | None) -> str:
@@ -27,9 +26,8 @@ def identify(api: Api, allowed: str | None) -> str:
     where = f"context {api.connection.context} leads to {api.connection.server}"
     if not allowed:
         why = "a cluster is named twice, for a context may lead elsewhere than one thinks"
-        raise BadInput(
-            f"{where}, and no cluster is allowed", why=why, todo=f"if it is the right one: --allow-cluster {found}"
-        )
+        todo = f"if it is the right one: --allow-cluster {found}"
+        raise BadInput(f"{where}, and no cluster is allowed", why=why, todo=todo)
     if allowed != found:
         raise BadInput(
             f"{where}, which is cluster {found}, not {allowed}",
@@ -44,7 +42,10 @@ def find(api: Api, uid: str, namespace: str | None) -> Installation:
 
     Raises :class:`Refused` if there is none, several, or one of a mode that can't be worked on.
     """
-    _no_statefulset(api, namespace)
+    method = "list_stateful_set_for_all_namespaces" if namespace is None else "list_namespaced_stateful_set"
+    with suppress(Failure):  # without the permission, the Deployment will be missing
+        if items := api.request("apps", method, *filter(None, [namespace]), field_selector=_NAMED)["items"]:
+            raise hosted(items[0]["metadata"]["namespace"])  # a hosted control plane has a StatefulSet
     found = _deployments(api, namespace)
     if not found:
         where = f"namespace {namespace}" if namespace else "any namespace that may be looked at"
@@ -59,38 +60,20 @@ def find(api: Api, uid: str, namespace: str | None) -> Installation:
 
 
 def _deployments(api: Api, namespace: str | None) -> list[Object]:
-    only = f"metadata.name={CENTRAL}"
     if namespace is not None:
-        return list(api.read("apps", "list_namespaced_deployment", namespace, field_selector=only)["items"])
+        return list(api.read("apps", "list_namespaced_deployment", namespace, field_selector=_NAMED)["items"])
     try:
-        return list(api.request("apps", "list_deployment_for_all_namespaces", field_selector=only)["items"])
+        return list(api.request("apps", "list_deployment_for_all_namespaces", field_selector=_NAMED)["items"])
     except Failure as failure:
-        if failure.passing:
-            return list(api.read("apps", "list_deployment_for_all_namespaces", field_selector=only)["items"])
-        if failure.status != 403:
-            raise api.explain(failure, "list deployments") from None
+        if failure.status != 403:  # it is asked again while it does not answer, and any other failure is explained
+            return list(api.read("apps", "list_deployment_for_all_namespaces", field_selector=_NAMED)["items"])
     found: list[Object] = []
     refused: list[Failure] = []
     for name in NAMESPACES:
         try:
-            found += api.request("apps", "list_namespaced_deployment", name, field_selector=only)["items"]
+            found += api.request("apps", "list_namespaced_deployment", name, field_selector=_NAMED)["items"]
         except Failure as failure:
             refused.append(failure)
     if len(refused) == len(NAMESPACES):  # nothing could be read, so it is not known whether Kube-OVN is there
         raise api.explain(refused[0], "list deployments")
     return found
-
-
-def _no_statefulset(api: Api, namespace: str | None) -> None:
-    """Raises :class:`Refused` if ovn-central is a StatefulSet, as in a hosted control plane. Without permission to
-    look, nothing happens: the Deployment will be missing."""
-    only = f"metadata.name={CENTRAL}"
-    try:
-        if namespace is not None:
-            items = api.request("apps", "list_namespaced_stateful_set", namespace, field_selector=only)["items"]
-        else:
-            items = api.request("apps", "list_stateful_set_for_all_namespaces", field_selector=only)["items"]
-    except Failure:
-        return
-    if items:
-        raise hosted(items[0]["metadata"]["namespace"])

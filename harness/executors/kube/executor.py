@@ -12,8 +12,9 @@ from contextlib import contextmanager
 from dataclasses import replace
 from pathlib import Path
 
-from harness.cluster import DATABASES, ClusterView, Database, NodeFiles, Report, Versions, kube_objects
+from harness.cluster import DATABASES, ClusterView, Database, Node, NodeFiles, Report, Versions, kube_objects
 from harness.cluster.addresses import host_of
+from harness.cluster.chassis import removal
 from harness.cluster.database_copy import LAST_COPY
 from harness.cluster.statements import of_one_look
 from harness.cluster.view import AGENTS
@@ -45,8 +46,7 @@ def open_api(kubeconfig: Path | None, context: str | None, allowed: str | None) 
     OvnswapError if it can't be asked.
     """
     api = Api(_connect(kubeconfig, context), patience=0.0)  # an error of the first request is reported at once
-    uid = discovery.identify(api, allowed)
-    return api, uid
+    return api, discovery.identify(api, allowed)
 
 
 def connect(
@@ -98,7 +98,11 @@ class KubernetesExecutor(ClusterExecutor):
         self._named: set[str] = set()
         """The nodes that each look at a big cluster asks for."""
         self._directories = Directories(api, found, self.may_change, may_create=may_create_pods)
-        self.versions = self._find_versions()
+        code = api.read("version", "get_code")
+        major, minor = (int("".join(filter(str.isdigit, str(code[part]))) or 0) for part in ("major", "minor"))
+        pod = next(iter(self._central(self._pods(f"app={CENTRAL}")).values()), None)
+        ovs = ovsdb_commands.release(api, self._container(pod)) if pod is not None else ""
+        self.versions = Versions((major, minor), found.release, ovs)
         api.patience = max(api.patience, 60.0)
 
     # -- one operator at a time -----------------------------------------------------------------------------------
@@ -212,14 +216,12 @@ class KubernetesExecutor(ClusterExecutor):
         return reports
 
     def status(self, database: Database, node: str) -> Report:
-        place = self._place(node)
-        if place is None:
+        if (place := self._place(node)) is None:
             return Report(node, database, None, f"no ovn-central container runs on {node}")
         return ovsdb_commands.report(node, database, ovsdb_commands.ask(self.api, place, database).result())
 
     def status_text(self, database: Database, node: str) -> Reply:
-        place = self._place(node)
-        if place is None:
+        if (place := self._place(node)) is None:
             return Reply(1, f"no ovn-central container runs on {node}")
         return ovsdb_commands.reply(ovsdb_commands.ask(self.api, place, database).result())
 
@@ -229,7 +231,7 @@ class KubernetesExecutor(ClusterExecutor):
 
     def files(self, node: str) -> NodeFiles:
         node, _, named = node.partition("/")
-        if not self._node_ready(node):
+        if not self._node(node).ready:
             return NodeFiles(node, None)
         pods = list(self._pods(fields=f"spec.nodeName={node}"))
         names = self._directories.names(node, pods)
@@ -245,7 +247,7 @@ class KubernetesExecutor(ClusterExecutor):
 
     def _place(self, node: str) -> Place | None:
         """The running ovn-central container on ``node``, looked up anew, as pods of the last look may be gone."""
-        self._need_node(node)
+        self._node(node)
         pod = self._central(self._pods(fields=f"spec.nodeName={node}")).get(node)
         return self._container(pod) if pod is not None else None
 
@@ -256,28 +258,17 @@ class KubernetesExecutor(ClusterExecutor):
         """The pods of Kube-OVN's namespace that these selectors choose."""
         return self.objects.list("Pod", self.installation.namespace, labels, fields)
 
-    def _need_node(self, node: str) -> Object:
+    def _node(self, node: str) -> Node:
         self._named.add(node)
         item = self.objects.find("Node", "", node)
         if item is None:
             raise BadInput(f"there is no node {node}")
-        return item
-
-    def _node_ready(self, node: str) -> bool:
-        return kube_objects.node(self._need_node(node), ()).ready
-
-    def _find_versions(self) -> Versions:
-        code = self.api.read("version", "get_code")
-        numbers = tuple(int("".join(c for c in str(code[part]) if c.isdigit()) or 0) for part in ("major", "minor"))
-        pod = next(iter(self._central(self._pods(f"app={CENTRAL}")).values()), None)
-        ovs = ovsdb_commands.release(self.api, self._container(pod)) if pod is not None else ""
-        return Versions((numbers[0], numbers[1]), self.installation.release, ovs)
+        return kube_objects.node(item, ())
 
     # -- act: raft ------------------------------------------------------------------------------------------------
 
     def tell(self, database: Database, node: str, *command: str) -> Reply:
-        place = self._place(node)
-        if place is None:
+        if (place := self._place(node)) is None:
             return Reply(1, f"no ovn-central container runs on {node}")
         self._about_to_change()
         return ovsdb_commands.tell(self.api, place, database, f"{command[0]} of {database}", *command)
@@ -291,8 +282,7 @@ class KubernetesExecutor(ClusterExecutor):
         self.api.changed = True
 
     def backup(self, database: Database, via: str) -> Reply:
-        place = self._place(via)
-        if place is None:
+        if (place := self._place(via)) is None:
             return Reply(1, f"no ovn-central container runs on {via}")
         stamp = f"{self.api.server_now():%Y%m%dT%H%M%SZ}"
         path = self._backups / f"{via}-{database.file}.{stamp}.backup"
@@ -304,14 +294,12 @@ class KubernetesExecutor(ClusterExecutor):
         return self.set_aside(node, tuple(name for database in DATABASES for name in (database.file, database.header)))
 
     def found_cluster(self, database: Database, node: str, source: str = "") -> Reply:
-        if not self._node_ready(node):
+        if not (found := self._node(node)).ready:
             return Reply(255, f"node {node} is not Ready: its files can't be reached")
-        address = kube_objects.node(self._need_node(node), ()).address
-        return self._directories.found_cluster(node, database, source or database.file, address)
+        return self._directories.found_cluster(node, database, source or database.file, found.address)
 
     def restore(self, database: Database, via: str, path: Path) -> Reply:
-        place = self._place(via)
-        if place is None:
+        if (place := self._place(via)) is None:
             return Reply(1, f"no ovn-central container runs on {via}")
         self._about_to_change()
         return ovsdb_commands.restore(self.api, place, database, path)
@@ -320,15 +308,13 @@ class KubernetesExecutor(ClusterExecutor):
         """Raises :class:`StepFailed` with the pods that can't be told. Nodes that are not Ready are left out: an
         ovn-controller that starts anew knows no old log."""
         self._about_to_change()
-        ready = {
-            item["metadata"]["name"] for item in self.objects.list("Node", "") if kube_objects.node(item, ()).ready
-        }
+        ready = {one["metadata"]["name"] for one in self.objects.list("Node", "") if kube_objects.node(one, ()).ready}
         pods = [pod for pod in self._pods(AGENTS) if pod["spec"].get("nodeName") in ready]
         where = self.installation.namespace
         places = [Place(where, pod["metadata"]["name"], AGENT) for pod in pods if kube_objects.running(pod, AGENT)]
-        left = places
+        left, reset = places, ("ovn-appctl", "-t", "ovn-controller", "sb-cluster-state-reset")
         for _ in range(AGENT_IS_ASKED):
-            left = [place for place in left if not ovsdb_commands.reset_agent(self.api, place).ok]
+            left = [place for place in left if not ovsdb_commands.run(self.api, place, *reset).ok]
         if left:
             raise StepFailed(
                 f"{len(left)} of {len(places)} were not told: {', '.join(place.pod for place in left)}",
@@ -345,10 +331,10 @@ class KubernetesExecutor(ClusterExecutor):
         if pod is None:
             return Reply(1, "no pod of ovn-central is Ready")
         self._about_to_change()
-        return ovsdb_commands.remove_chassis(self.api, Place(where, pod, container), node)
+        return ovsdb_commands.run(self.api, Place(where, pod, container), *removal(node))
 
     def set_aside(self, node: str, names: tuple[str, ...]) -> Reply:
-        if not self._node_ready(node):
+        if not self._node(node).ready:
             return Reply(255, f"node {node} is not Ready: its files can't be reached")
         return self._directories.set_aside(node, names)
 

@@ -10,21 +10,21 @@ another machine, and takes a request to stop, which the holder finds when it ren
 
 from __future__ import annotations
 
-import dataclasses
 import getpass
 import os
 import socket
 import threading
 import time
 from collections.abc import Mapping
-from dataclasses import dataclass
+from contextlib import suppress
+from dataclasses import dataclass, replace
 from datetime import UTC, datetime
-from typing import Any
 
 from harness.cluster import run_record
 from harness.cluster.kube_objects import moment
 from harness.cluster.run_record import RunRecord
 from harness.errors import BadInput, Locked, StepFailed
+from harness.executors.door import Object
 from harness.executors.kube.api import FIELD_MANAGER, PAUSE, Api, Failure
 
 NAME = "ovnswap"
@@ -37,7 +37,6 @@ RENEW = 15.0
 _PREFIX = "ovnswap/"
 _RUNS = _PREFIX + "runs"
 _STOP = _PREFIX + "stop"
-Object = Mapping[str, Any]
 
 
 @dataclass(frozen=True, slots=True)
@@ -78,18 +77,15 @@ def read(api: Api, namespace: str) -> Holder | None:
 def look(api: Api, namespace: str) -> tuple[Holder | None, tuple[RunRecord, ...]]:
     """:func:`read`, and the last runs that this cluster has seen, the latest last."""
     item = api.find("leases", "read_namespaced_lease", NAME, namespace)
-    return (None, ()) if item is None else (_holder(item, api), _runs(item))
+    return _holder(item, api), _runs(item)
 
 
 def ask_to_stop(api: Api, namespace: str, run_id: str, who: str) -> None:
     """Leave word for run ``run_id`` to stop at its next safe point. Raises :class:`BadInput` if it holds no lock."""
     for _ in range(5):
         item, _holds = _held_by(api, namespace, run_id)
-        meta = {**item["metadata"], "annotations": {**item["metadata"]["annotations"], _STOP: who}}
-        body = {"apiVersion": "coordination.k8s.io/v1", "kind": "Lease", "metadata": meta, "spec": item["spec"]}
         try:
-            api.request("leases", "replace_namespaced_lease", NAME, namespace, body, field_manager=FIELD_MANAGER)
-            return
+            return _put(api, namespace, item, {**item["metadata"]["annotations"], _STOP: who}, item["spec"])
         except Failure as failure:
             if failure.status != 409:
                 raise api.explain(failure, "ask the run to stop") from None
@@ -103,7 +99,7 @@ def release(api: Api, namespace: str, run_id: str) -> Holder:
     """
     item, holder = _held_by(api, namespace, run_id)
     try:
-        api.request("leases", "replace_namespaced_lease", NAME, namespace, _freed(item), field_manager=FIELD_MANAGER)
+        _free(api, namespace, item)
     except Failure as failure:
         raise api.explain(failure, "release the lock") from None
     return holder
@@ -111,7 +107,7 @@ def release(api: Api, namespace: str, run_id: str) -> Holder:
 
 def _held_by(api: Api, namespace: str, run_id: str) -> tuple[Object, Holder]:
     item = api.find("leases", "read_namespaced_lease", NAME, namespace)
-    holder = _holder(item, api) if item is not None else None
+    holder = _holder(item, api)
     if item is None or holder is None:
         raise BadInput("nobody holds the lock", todo="ovnswap lock show")
     if holder.run_id != run_id:
@@ -136,13 +132,11 @@ class Lock:
         """The user who wants this run to stop at the next safe point."""
         self._step = ""
         self._since = ""
-        self._version = ""
         self._taken_by: str | None = None
         self._renewed = 0.0
         self._stop = threading.Event()
         self._wake = threading.Event()
         self._busy = threading.Lock()
-        self._thread: threading.Thread | None = None
 
     @property
     def step(self) -> str:
@@ -171,19 +165,23 @@ class Lock:
         self._since = _micro(self._api.server_now())
         for _ in range(5):
             item = self._api.find("leases", "read_namespaced_lease", NAME, self._namespace)
-            before = _holder(item, self._api) if item is not None else None
+            before = _holder(item, self._api)
             if before is not None and (before.at_work or (not _dead(before) and self._is_renewed(before))):
-                before = before if before.live else dataclasses.replace(before, age=0.0)  # its clock is another one
+                before = before if before.live else replace(before, age=0.0)  # its clock is another one
                 raise Locked(
                     f"somebody else works on this cluster: {before.words()}",
                     why="two runs at once lose the majority",
                     todo=f"wait, or if that run is dead: ovnswap lock release --run-id {before.run_id}",
                 )
-            self.runs = _runs(item) if item is not None else ()
-            if self._write(item):
-                self._thread = threading.Thread(target=self._keep, name="lease", daemon=True)
-                self._thread.start()
-                return before
+            self.runs = _runs(item)
+            try:
+                self._write(item, taken_over=True)
+            except Failure as failure:
+                if failure.status == 409:
+                    continue
+                raise self._api.explain(failure, "take the lock (a Lease)") from None
+            threading.Thread(target=self._keep, name="lease", daemon=True).start()
+            return before
         raise Locked("several runs want the lock at once", todo="try again")
 
     def _is_renewed(self, before: Holder) -> bool:
@@ -198,43 +196,24 @@ class Lock:
             self._api.sleep(PAUSE)
         return False
 
-    def _write(self, item: Object | None) -> bool:
-        """Create or replace the Lease; False if somebody was faster."""
-        body = self._body(item)
-        try:
-            if item is None:
-                made = self._api.request("leases", "create_namespaced_lease", self._namespace, body)
-            else:
-                made = self._api.request("leases", "replace_namespaced_lease", NAME, self._namespace, body)
-        except Failure as failure:
-            if failure.status == 409:
-                return False
-            raise self._api.explain(failure, "take the lock (a Lease)") from None
-        self._version = made["metadata"]["resourceVersion"]
-        self._renewed = _elapsed()
-        return True
-
-    def _body(self, item: Object | None) -> dict[str, Any]:
-        meta: dict[str, Any] = {"name": NAME, "namespace": self._namespace}
-        if item is not None:
-            meta["resourceVersion"] = item["metadata"]["resourceVersion"]
+    def _write(self, item: Object | None, *, taken_over: bool = False) -> None:
+        """Create the Lease, or replace the version ``item``. Raises :class:`Failure`: 409 if somebody was faster."""
+        began = _elapsed()  # the machine may sleep before it reads the answer
         facts = {"run-id": self.run_id, "host": socket.gethostname(), "pid": str(os.getpid()), "who": _who()}
-        meta["annotations"] = {_PREFIX + key: value for key, value in (facts | {"step": self.step}).items()}
+        notes = {_PREFIX + key: value for key, value in (facts | {"step": self.step}).items()}
         if self.runs:
-            meta["annotations"][_RUNS] = run_record.dump(map(self._up_to_date, self.runs))
-        changes = ((item or {}).get("spec") or {}).get("leaseTransitions") or 0
+            own = self.run_id, run_record.RUNNING
+            runs = (replace(one, step=self._step) if (one.run_id, one.state) == own else one for one in self.runs)
+            notes[_RUNS] = run_record.dump(runs)
         spec = {
             "holderIdentity": f"{facts['who']}@{facts['host']}/{self.run_id}",
             "leaseDurationSeconds": TTL,
             "acquireTime": self._since,
             "renewTime": _micro(self._api.server_now()),
-            "leaseTransitions": changes + (not self._version),
+            "leaseTransitions": _transitions(item) + taken_over,
         }
-        return {"apiVersion": "coordination.k8s.io/v1", "kind": "Lease", "metadata": meta, "spec": spec}
-
-    def _up_to_date(self, record: RunRecord) -> RunRecord:
-        own = record.run_id == self.run_id and record.state == run_record.RUNNING
-        return dataclasses.replace(record, step=self._step) if own else record
+        _put(self._api, self._namespace, item, notes, spec)
+        self._renewed = began
 
     def _keep(self) -> None:
         while not self._stop.is_set():
@@ -253,10 +232,7 @@ class Lock:
                     self._taken_by = holder.words() if holder is not None else "nobody: it was released"
                     return
                 self.asked_to_stop = self.asked_to_stop or _notes(item).get("stop", "")
-                began = _elapsed()  # the machine may sleep before it reads the answer
-                made = self._api.request("leases", "replace_namespaced_lease", NAME, self._namespace, self._body(item))
-                self._version = made["metadata"]["resourceVersion"]
-                self._renewed = began
+                self._write(item)
             except Failure as failure:
                 if failure.status == 404:
                     self._taken_by = "nobody: it was deleted"
@@ -276,30 +252,36 @@ class Lock:
         """Give the Lease back, if this run still has it. Never raises, as it expires by itself."""
         self._stop.set()
         self._wake.set()
-        with self._busy:
-            try:
-                item = self._api.request("leases", "read_namespaced_lease", NAME, self._namespace)
-                holder = _holder(item, self._api)
-                if holder is not None and holder.run_id == self.run_id:
-                    self._api.request("leases", "replace_namespaced_lease", NAME, self._namespace, _freed(item))
-            except Failure:
-                return
+        with self._busy, suppress(Failure):
+            item = self._api.request("leases", "read_namespaced_lease", NAME, self._namespace)
+            if (holder := _holder(item, self._api)) is not None and holder.run_id == self.run_id:
+                _free(self._api, self._namespace, item)
 
 
-def _freed(item: Object) -> dict[str, Any]:
-    """The Lease without a holder. It is not deleted: that would need one permission more, and lose the count and what
-    is known of earlier runs."""
-    meta: dict[str, Any] = {"name": NAME, "namespace": item["metadata"]["namespace"]}
-    runs = (item["metadata"].get("annotations") or {}).get(_RUNS)
-    meta |= {"annotations": {_RUNS: runs}} if runs else {}
-    meta["resourceVersion"] = item["metadata"]["resourceVersion"]
-    spec = {"leaseTransitions": (item.get("spec") or {}).get("leaseTransitions") or 0}
-    return {"apiVersion": "coordination.k8s.io/v1", "kind": "Lease", "metadata": meta, "spec": spec}
+def _put(api: Api, namespace: str, item: Object | None, notes: Mapping[str, str], spec: Object) -> None:
+    """Write the Lease, unless it has changed since ``item`` was read; None: there was none. Raises :class:`Failure`."""
+    meta = {"name": NAME, "namespace": namespace, "annotations": notes}
+    body = {"apiVersion": "coordination.k8s.io/v1", "kind": "Lease", "metadata": meta, "spec": spec}
+    if item is None:
+        api.request("leases", "create_namespaced_lease", namespace, body, field_manager=FIELD_MANAGER)
+    else:
+        meta["resourceVersion"] = item["metadata"]["resourceVersion"]
+        api.request("leases", "replace_namespaced_lease", NAME, namespace, body, field_manager=FIELD_MANAGER)
 
 
-def _holder(item: Object, api: Api) -> Holder | None:
-    spec = item.get("spec") or {}
-    if not spec.get("holderIdentity"):
+def _free(api: Api, namespace: str, item: Object) -> None:
+    """Leave the Lease without a holder. It is not deleted: that would need one permission more, and lose the count and
+    what is known of earlier runs."""
+    runs = _notes(item).get("runs")
+    _put(api, namespace, item, {_RUNS: runs} if runs else {}, {"leaseTransitions": _transitions(item)})
+
+
+def _transitions(item: Object | None) -> int:
+    return ((item or {}).get("spec") or {}).get("leaseTransitions") or 0
+
+
+def _holder(item: Object | None, api: Api) -> Holder | None:
+    if item is None or not (spec := item.get("spec") or {}).get("holderIdentity"):
         return None
     notes = _notes(item)
     renewed = moment(spec.get("renewTime")) or 0.0
@@ -321,8 +303,8 @@ def _notes(item: Object) -> dict[str, str]:
     return {k.removeprefix(_PREFIX): v for k, v in (item["metadata"].get("annotations") or {}).items()}
 
 
-def _runs(item: Object) -> tuple[RunRecord, ...]:
-    return run_record.load(_notes(item).get("runs", ""))
+def _runs(item: Object | None) -> tuple[RunRecord, ...]:
+    return run_record.load(_notes(item).get("runs", "")) if item is not None else ()
 
 
 def _elapsed() -> float:

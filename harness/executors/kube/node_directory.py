@@ -7,14 +7,14 @@ The documentation removes files with ``rm -rf``. Here they get other names, so t
 from __future__ import annotations
 
 import time
-from collections.abc import Callable, Mapping, Sequence
-from typing import Any
+from collections.abc import Callable, Sequence
 
 from harness.cluster import CENTRAL, DATABASES, Database, DatabaseCopy
 from harness.cluster.database_copy import LAST_COPY, read_log
 from harness.cluster.kube_objects import running
 from harness.errors import Inconclusive, StepFailed
 from harness.executor import Reply
+from harness.executors.door import Object
 from harness.executors.kube import pod_exec
 from harness.executors.kube.api import FIELD_MANAGER, PAUSE, Api, Failure
 from harness.executors.kube.discovery import Installation
@@ -95,8 +95,6 @@ for name in "$@"; do
 done
 """
 
-Object = Mapping[str, Any]
-
 
 class Directories:
     """Looks into the database directory of nodes, and renames files there."""
@@ -146,7 +144,7 @@ class Directories:
         """Run a script that changes the directory. ``why`` is what nobody knows if the answer is lost."""
         self._guard()
         self._api.changed = True
-        result = self._in_new_pod(node, _shell(script, self._inside(), *arguments), timeout)
+        result = self._in_new_pod(node, script, arguments, timeout)
         if result.unknown:
             raise Inconclusive(f"{doing}: {result.error}", why=why, todo="run the same command again: it looks first")
         return result
@@ -154,8 +152,7 @@ class Directories:
     def copies(self, node: str, pods: list[Object], names: Sequence[str]) -> tuple[DatabaseCopy, ...] | None:
         """What is in these files of a node, as far as they are databases; None if they could not be read to the end.
         ``pods`` as above."""
-        text = self._read(node, pods, COPIES, DATABASE_TIMEOUT, *names)
-        if text is None:
+        if (text := self._read(node, pods, COPIES, DATABASE_TIMEOUT, *names)) is None:
             return None
         found = []
         for part in text.split("== ")[1:]:
@@ -167,16 +164,15 @@ class Directories:
 
     def _read(self, node: str, pods: list[Object], script: str, timeout: float, *arguments: str) -> str | None:
         """All that ``script`` prints about the directory; None if no pod can look, or not to the end."""
-        place = self._mounted(node, pods)
-        if place is not None:
-            pod, path = place
-            result = pod_exec.run(self._api, pod, _shell(script, path, *arguments), timeout)
+        if mounted := self._mounted(node, pods):
+            place, path = mounted
+            result = pod_exec.run(self._api, place, ["sh", "-c", script, "sh", path, *arguments], timeout)
             if result.ok:
                 return result.printed
         if not self._may_create:
             return None
         try:
-            result = self._in_new_pod(node, _shell(script, self._inside(), *arguments), timeout)
+            result = self._in_new_pod(node, script, arguments, timeout)
         except StepFailed:
             return None
         return result.printed if result.ok else None
@@ -196,21 +192,16 @@ class Directories:
                         return Place(meta["namespace"], meta["name"], container["name"]), mount["mountPath"]
         return None
 
-    def _parent(self) -> str:
-        return self._installation.directory.rpartition("/")[0] or "/"
-
-    def _inside(self) -> str:
-        """The directory's path in a pod that has its parent at /node."""
-        return "/node/" + self._installation.directory.rpartition("/")[2]
-
     # -- a pod for it ---------------------------------------------------------------------------------------------
 
-    def _in_new_pod(self, node: str, command: list[str], timeout: float) -> ExecResult:
+    def _in_new_pod(self, node: str, script: str, arguments: Sequence[str], timeout: float) -> ExecResult:
+        parent, _, directory = self._installation.directory.rpartition("/")
+        command = ["sh", "-c", script, "sh", f"/node/{directory}", *arguments]
         name = f"ovnswap-files-{time.time_ns() % 10**12:012d}"
         where = self._installation.namespace
         central = self._api.find("apps", "read_namespaced_deployment", CENTRAL, where)
         template = central["spec"]["template"]["spec"] if central is not None else {}
-        body = pod_body(name, self._installation, template, node, self._parent())
+        body = pod_body(name, self._installation, template, node, parent or "/")
         try:
             self._api.request("core", "create_namespaced_pod", where, body, field_manager=FIELD_MANAGER)
         except Failure as failure:
@@ -224,7 +215,14 @@ class Directories:
                 result = pod_exec.run(self._api, place, command, timeout)
             return result
         finally:
-            self._delete(name)
+            for _ in range(3):  # a failure is ignored, as the pod ends by itself
+                try:
+                    self._api.request("core", "delete_namespaced_pod", name, where, grace_period_seconds=0)
+                    break
+                except Failure as failure:
+                    if not failure.passing:
+                        break
+                    time.sleep(PAUSE)
 
     def _started(self, name: str, node: str) -> None:
         deadline = time.monotonic() + STARTS_WITHIN
@@ -235,30 +233,21 @@ class Directories:
                 break
             if running(item, "files"):
                 return
-            said = _state(item)
-            if item.get("status", {}).get("phase") in ("Failed", "Succeeded"):
+            status = item.get("status", {})
+            states = [one for box in status.get("containerStatuses") or [] for one in (box.get("state") or {}).values()]
+            words = (f"{one.get('reason', '')} {one.get('message', '')}".strip() or "unknown" for one in states)
+            said = next(words, status.get("reason") or status.get("phase", said))
+            if status.get("phase") in ("Failed", "Succeeded"):
                 break
             time.sleep(PAUSE / 2)
         seen = f"pod {name} for the files of {node} did not start within {STARTS_WITHIN:g} s: {said}"
         raise StepFailed(seen, why="the directory can't be looked into", todo=_TODO.format(node))
 
-    def _delete(self, name: str) -> None:
-        """Delete the pod. A failure is ignored, as the pod ends by itself."""
-        for _ in range(3):
-            try:
-                where = self._installation.namespace
-                self._api.request("core", "delete_namespaced_pod", name, where, grace_period_seconds=0)
-            except Failure as failure:
-                if failure.passing:
-                    time.sleep(PAUSE)
-                    continue
-            return
-
 
 _TODO = "bring node {} up, or clear its directory there by hand, then run the same command again"
 
 
-def pod_body(name: str, installation: Installation, template: Object, node: str, parent: str) -> dict[str, Any]:
+def pod_body(name: str, installation: Installation, template: Object, node: str, parent: str) -> Object:
     """A pod on ``node`` with ``parent`` of its file system at /node, which does nothing and ends by itself.
 
     It is bound to the node directly, so that labels, taints and the scheduler play no part; it uses the host's network,
@@ -294,15 +283,3 @@ def pod_body(name: str, installation: Installation, template: Object, node: str,
             "volumes": [{"name": "node", "hostPath": {"path": parent}}],
         },
     }
-
-
-def _state(item: Object) -> str:
-    """Why a container does not run, in the kubelet's words."""
-    for status in item.get("status", {}).get("containerStatuses") or []:
-        for state in (status.get("state") or {}).values():
-            return f"{state.get('reason', '')} {state.get('message', '')}".strip() or "unknown"
-    return str(item.get("status", {}).get("reason") or item.get("status", {}).get("phase", "Pending"))
-
-
-def _shell(script: str, *arguments: str) -> list[str]:
-    return ["sh", "-c", script, "sh", *arguments]

@@ -16,7 +16,6 @@ from dataclasses import replace
 from pathlib import Path
 
 from harness.cluster import Database, Report, backup_file, raft_status
-from harness.cluster.chassis import removal
 from harness.errors import Inconclusive, OvnswapError
 from harness.executor import Reply, said
 from harness.executors.kube import pod_exec
@@ -157,15 +156,9 @@ def tell(api: Api, place: Place, database: Database, what: str, *command: str) -
     return reply(result)
 
 
-def reset_agent(api: Api, place: Place) -> Reply:
-    """Tell the ovn-controller in ``place`` that sb has begun anew."""
-    command = ["ovn-appctl", "-t", "ovn-controller", "sb-cluster-state-reset"]
+def run(api: Api, place: Place, *command: str) -> Reply:
+    """A command that takes no longer than a question to a server."""
     return reply(pod_exec.run(api, place, command, ANSWERS_WITHIN + SLACK))
-
-
-def remove_chassis(api: Api, place: Place, node: str) -> Reply:
-    """Delete the chassis of ``node`` from sb, by the server in ``place``."""
-    return reply(pod_exec.run(api, place, removal(node), ANSWERS_WITHIN + SLACK))
 
 
 def backup(api: Api, place: Place, database: Database, path: Path) -> Reply:
@@ -215,22 +208,16 @@ def configuration(api: Api, place: Place, database: Database) -> Mapping[str, st
     It is the latest one, unless its entry was truncated by a new leader (ovsdb/raft.c). It is only used to complete the
     ids of which the leader's status shows four digits.
     """
-    command = ["sh", "-c", _SERVERS, "servers", f"/etc/ovn/{database.file}"]
-    result = pod_exec.run(api, place, command, ANSWERS_WITHIN + SLACK)
-    lines = result.printed.splitlines() if result.ok else []
-    return servers_of(lines[-1]) if lines else {}
+    found = run(api, place, "sh", "-c", _SERVERS, "servers", f"/etc/ovn/{database.file}")
+    return servers_of(found.text.rpartition("\n")[2]) if found.ok else {}
 
 
 def servers_of(text: str) -> dict[str, str]:
     """Read ``"servers":{...}``: a server is its address, or an object with an address."""
-    found = {}
-    for sid, address, described in _SID.findall(text):
-        found[sid] = address or str(json.loads(described).get("address", ""))
-    return found
+    return {sid: address or json.loads(more).get("address", "") for sid, address, more in _SID.findall(text)}
 
 
 def release(api: Api, place: Place) -> str:
     """The OVS release of the pod's ovsdb-server; "" if it does not say."""
-    result = pod_exec.run(api, place, ["ovsdb-server", "--version"], ANSWERS_WITHIN + SLACK)
-    match = re.search(r"\(Open vSwitch\) (\d+\.\d+\.\d+)", result.printed)
+    match = re.search(r"\(Open vSwitch\) (\d+\.\d+\.\d+)", run(api, place, "ovsdb-server", "--version").text)
     return match[1] if match is not None else ""

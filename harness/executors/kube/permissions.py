@@ -68,12 +68,9 @@ def missing(api: Api, namespace: str, needs: Iterable[Need]) -> list[Need]:
 
 def require(api: Api, namespace: str, roles: Iterable[str]) -> None:
     """Raises :class:`Refused`, naming each permission that is missing."""
-    needs = [need for role in roles for need in ROLES[role]]
-    lacking = missing(api, namespace, needs)
-    if lacking:
-        names = "; ".join(need.words(namespace) for need in lacking)
+    if lacking := missing(api, namespace, [need for role in roles for need in ROLES[role]]):
         raise Refused(
-            f"the role lacks: {names}",
+            f"the role lacks: {'; '.join(need.words(namespace) for need in lacking)}",
             why="a run that finds this out half-way would have to be left there",
             todo="kubectl apply -f ci/rbac.yaml, and bind it to this user",
         )
@@ -82,8 +79,7 @@ def require(api: Api, namespace: str, roles: Iterable[str]) -> None:
 def _allowed(api: Api, namespace: str, need: Need) -> bool:
     resource, _, subresource = need.resource.partition("/")
     asked = {"verb": need.verb, "group": need.group, "resource": resource, "subresource": subresource}
-    asked |= {"name": need.name} if need.name else {}
-    asked |= {} if need.cluster else {"namespace": namespace}
+    asked |= {"name": need.name, "namespace": "" if need.cluster else namespace}
     body = {
         "apiVersion": "authorization.k8s.io/v1",
         "kind": "SelfSubjectAccessReview",

@@ -14,6 +14,7 @@ import time
 from collections.abc import Sequence
 from dataclasses import dataclass
 from enum import Enum
+from functools import partial
 from typing import Any
 
 from kubernetes.client import CoreV1Api
@@ -26,7 +27,6 @@ STDOUT, STDERR, STATUS = 1, 2, 3
 _HANDSHAKE = re.compile(r"Handshake status (\d+)")
 _BODY = re.compile(r"-\+-\+-\s*(?!.*-\+-\+-)(?:b?['\"])?(.*?)['\"]?$")
 _NOT_STARTED = re.compile(r"executable file not found|no such file or directory|container not found|not running", re.I)
-
 
 PART = 32_768
 """Bytes of standard input that are sent at once."""
@@ -89,76 +89,51 @@ class Job:
     """A command that runs in a thread of its own."""
 
     def __init__(self, api: Api, place: Place, command: Sequence[str], timeout: float, stdin: bytes = b"") -> None:
-        self._api = api
-        self._place = place
-        self._command = list(command)
         self._deadline = time.monotonic() + timeout
         self._timeout = timeout
-        self._stdin = stdin
-        self._result: ExecResult | None = None
-        self._over = threading.Event()
+        self._result = ExecResult(Verdict.TIMEOUT, None, b"", b"", f"no answer within {timeout:g} s")
         # A daemon thread, so that a hanging connection does not keep the program from ending.
-        threading.Thread(target=self._work, name=f"exec {place.pod}", daemon=True).start()
+        work = partial(self._work, api, place, list(command), stdin)
+        self._thread = threading.Thread(target=work, name=f"exec {place.pod}", daemon=True)
+        self._thread.start()
 
     def result(self) -> ExecResult:
         """Wait for the end, or for the deadline."""
-        self._over.wait(max(0.0, self._deadline - time.monotonic()) + 0.5)  # the thread has a shorter limit
-        if self._result is not None:
-            return self._result
-        return ExecResult(Verdict.TIMEOUT, None, b"", b"", f"no answer within {self._timeout:g} s")
+        self._thread.join(max(0.0, self._deadline - time.monotonic()) + 0.5)  # the thread has a shorter limit
+        return self._result
 
-    def _work(self) -> None:
+    def _work(self, api: Api, place: Place, command: list[str], stdin: bytes) -> None:
+        streams = {"stdin": bool(stdin), "stdout": True, "stderr": True, "tty": False, "binary": True}
         try:
-            self._result = self._run()
-        except Exception as error:  # any exception of the websocket library
-            self._result = ExecResult(Verdict.BROKEN, None, b"", b"", _line(error))
-        finally:
-            self._over.set()
-
-    def _run(self) -> ExecResult:
-        place = self._place
-        own = self._api.client()
-        try:
-            socket = stream(
-                CoreV1Api(own).connect_get_namespaced_pod_exec,
-                place.pod,
-                place.namespace,
-                container=place.container,
-                command=self._command,
-                stdin=bool(self._stdin),
-                stdout=True,
-                stderr=True,
-                tty=False,
-                binary=True,
-                _preload_content=False,
-            )
+            asked = CoreV1Api(api.client()).connect_get_namespaced_pod_exec, place.pod, place.namespace
+            socket = stream(*asked, container=place.container, command=command, _preload_content=False, **streams)
+            try:
+                for begin in range(0, len(stdin), PART):
+                    socket.write_stdin(stdin[begin : begin + PART])
+                result = self._follow(socket)
+            finally:
+                socket.close(timeout=1)
         except ApiException as error:
-            return _refused(error)
-        try:
-            for begin in range(0, len(self._stdin), PART):
-                socket.write_stdin(self._stdin[begin : begin + PART])
-            return self._follow(socket)
-        finally:
-            socket.close(timeout=1)
+            result = _refused(error)
+        except Exception as error:  # any exception of the websocket library
+            result = ExecResult(Verdict.BROKEN, None, b"", b"", _line(error))
+        self._result = result
 
     def _follow(self, socket: Any) -> ExecResult:
-        parts: dict[int, list[bytes]] = {STDOUT: [], STDERR: [], STATUS: []}
+        parts = {STDOUT: bytearray(), STDERR: bytearray(), STATUS: bytearray()}
         broken = ""
-        while socket.is_open():
+        while socket.is_open() and not (broken or parts[STATUS]):
             left = self._deadline - time.monotonic()
             if left <= 0:
-                said = (b"".join(parts[STDOUT]), b"".join(parts[STDERR]))
+                said = bytes(parts[STDOUT]), bytes(parts[STDERR])
                 return ExecResult(Verdict.TIMEOUT, None, *said, f"not done within {self._timeout:g} s")
             try:
                 socket.update(timeout=min(left, 1.0))
             except Exception as error:  # the connection was lost
                 broken = _line(error)
-                break
-            _drain(socket, parts)
-            if parts[STATUS]:
-                break
-        _drain(socket, parts)
-        return ended(b"".join(parts[STDOUT]), b"".join(parts[STDERR]), b"".join(parts[STATUS]), broken)
+            for channel, part in parts.items():
+                part.extend(socket._channels.pop(channel, b""))  # read_channel() would wait for more
+        return ended(bytes(parts[STDOUT]), bytes(parts[STDERR]), bytes(parts[STATUS]), broken)
 
 
 def run(api: Api, place: Place, command: Sequence[str], timeout: float, stdin: bytes = b"") -> ExecResult:
@@ -169,8 +144,7 @@ def run(api: Api, place: Place, command: Sequence[str], timeout: float, stdin: b
 def ended(stdout: bytes, stderr: bytes, status: bytes, broken: str = "") -> ExecResult:
     """Read the status channel: a Kubernetes Status object, with the exit code as a cause if there is one."""
     if not status:
-        reason = broken or "the connection ended without an exit code"
-        return ExecResult(Verdict.BROKEN, None, stdout, stderr, reason)
+        return ExecResult(Verdict.BROKEN, None, stdout, stderr, broken or "the connection ended without an exit code")
     try:
         told = json.loads(status)
     except ValueError:
@@ -179,21 +153,13 @@ def ended(stdout: bytes, stderr: bytes, status: bytes, broken: str = "") -> Exec
         return ExecResult(Verdict.BROKEN, None, stdout, stderr, f"unreadable status {status[:100]!r}")
     if told.get("status") == "Success":
         return ExecResult(Verdict.DONE, 0, stdout, stderr)
-    causes = (told.get("details") or {}).get("causes") or []
-    for cause in causes:
+    for cause in (told.get("details") or {}).get("causes") or []:
         message = str(cause.get("message", ""))
         if cause.get("reason") == "ExitCode" and message.isdecimal():
             return ExecResult(Verdict.NONZERO, int(message), stdout, stderr, f"exit code {message}")
     message = _line(told.get("message") or told.get("reason") or told)
     verdict = Verdict.NOT_STARTED if _NOT_STARTED.search(message) and not stdout else Verdict.BROKEN
     return ExecResult(verdict, None, stdout, stderr, message)
-
-
-def _drain(socket: Any, parts: dict[int, list[bytes]]) -> None:
-    for channel, chunks in parts.items():
-        found = socket._channels.pop(channel, None)  # read_channel() would wait for more
-        if found:
-            chunks.append(found)
 
 
 def _refused(error: ApiException) -> ExecResult:
@@ -208,8 +174,7 @@ def _refused(error: ApiException) -> ExecResult:
     elif handshake is not None and (told := _BODY.search(text)) is not None and told[1]:
         text = f"{told[1].removesuffix(chr(92) + 'n')} (HTTP {status})"  # the kubelet's own text, after the headers
     never = 400 <= status < 500 or "Connection refused" in text or "Name or service not known" in text
-    verdict = Verdict.NOT_STARTED if never else Verdict.BROKEN
-    return ExecResult(verdict, None, b"", b"", f"exec: {text[:300]}")
+    return ExecResult(Verdict.NOT_STARTED if never else Verdict.BROKEN, None, b"", b"", f"exec: {text[:300]}")
 
 
 def _line(error: object) -> str:
