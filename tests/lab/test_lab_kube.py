@@ -17,6 +17,7 @@ from fake_kube.kube_ovn import CNI, MONITOR, PINGER
 from fake_kube.objects import uid
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Pod, health
 from harness.errors import Locked, StepFailed
+from harness.executors import kube
 from harness.executors.kube import executor as kubernetes
 from harness.executors.kube.api import Failure
 from harness.executors.kube.executor import KubernetesExecutor
@@ -27,7 +28,7 @@ sampled = pytest.mark.sampled("kube in a lab", 4)
 
 
 def connected(lab: Lab) -> KubernetesExecutor:
-    return kubernetes.connect(lab.kubeconfig, CONTEXT, lab.server.identity())
+    return kube.connect(lab.kubeconfig, CONTEXT, lab.server.identity())
 
 
 @pytest.fixture

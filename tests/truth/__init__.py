@@ -5,4 +5,3 @@ from pathlib import Path
 
 sys.path.append(str(Path(__file__).parents[1] / "unit" / "fake_kube"))  # for support_kube_commands
 sys.path.append(str(Path(__file__).parents[1] / "operate"))  # for support_door
-sys.path.append(str(Path(__file__).parents[1] / "unit"))  # for support_steps

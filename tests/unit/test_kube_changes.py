@@ -16,6 +16,7 @@ from support_api_server import DEPLOYMENT, LEASE, UID, ApiServer, Socket, api_se
 
 from harness.cluster import Database
 from harness.errors import Inconclusive, Refused, StepFailed
+from harness.executors import kube
 from harness.executors.kube import executor as kubernetes
 from harness.executors.kube import node_directory, pod_exec
 from harness.executors.kube.executor import KubernetesExecutor
@@ -39,7 +40,7 @@ def config(server: ApiServer, tmp_path: Path) -> Path:
 
 @pytest.fixture
 def executor(config: Path) -> Iterator[KubernetesExecutor]:
-    made = kubernetes.connect(config, "lab", UID)
+    made = kube.connect(config, "lab", UID)
     made.api.patience = 2.0
     made.acquire("run-1")
     made.view()
@@ -83,7 +84,7 @@ def test_nothing_is_changed_without_the_lock(server: ApiServer, config: Path, na
 
     server.exec = command
     server.answers["POST", POD.rpartition("/")[0]] = status(403, "no pod is made here")
-    made = kubernetes.connect(config, "lab", UID, may_create_pods=True)
+    made = kube.connect(config, "lab", UID, may_create_pods=True)
     server.objects[DEPLOYMENT]["spec"]["paused"] = name == "resume"
     sent.clear()  # it has asked for the release of OVS
     with pytest.raises(StepFailed, match="no lock"):
@@ -254,7 +255,7 @@ def test_the_lock_of_a_dead_process_of_this_machine_is_taken_at_once(
         os._exit(0)
     os.waitpid(gone, 0)
     _age(server, host=socket.gethostname(), pid=str(gone))
-    other = kubernetes.connect(config, "lab", UID)
+    other = kube.connect(config, "lab", UID)
     left = other.acquire("run-2")
     assert left is not None
     assert left.pid == gone
@@ -262,7 +263,7 @@ def test_the_lock_of_a_dead_process_of_this_machine_is_taken_at_once(
 
 
 def test_each_missing_permission_is_named_before_anything_is_changed(server: ApiServer, config: Path) -> None:
-    made = kubernetes.connect(config, "lab", UID)
+    made = kube.connect(config, "lab", UID)
     made.require("observe", "operate", "clean")
     server.lacking = {("patch", "nodes"), ("create", "pods/exec"), ("update", "leases")}
     with pytest.raises(Refused) as refused:

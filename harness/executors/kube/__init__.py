@@ -26,8 +26,8 @@ def connect(
     :class:`BadInput` if the cluster is not named twice, Refused if it is none that can be worked on.
     """
     executors.require("kube")
-    from harness.executors.kube import executor
+    from harness.executors.kube import discovery, executor
 
-    return executor.connect(
-        kubeconfig, context, allowed, namespace=namespace, backups=backups, may_create_pods=may_create_pods
-    )
+    api, uid = executor.open_api(kubeconfig, context, allowed)
+    found = discovery.find(api, uid, namespace)
+    return executor.KubernetesExecutor(api, found, backups=backups, may_create_pods=may_create_pods)

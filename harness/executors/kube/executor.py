@@ -1,6 +1,6 @@
 """The backend ``kube``: any cluster that a kubeconfig names, production included.
 
-Nothing is assumed of it: :func:`connect` is told the cluster twice, finds Kube-OVN in it, and refuses what the
+Nothing is assumed of it: ``connect`` is told the cluster twice, finds Kube-OVN in it, and refuses what the
 procedures are not made for. The parts are in :mod:`harness.executors.kube`.
 """
 
@@ -36,7 +36,7 @@ GLANCE = 2.0
 """Seconds that a look waits longer than for the others for a server that did not answer the last time: its machine may
 drop all packets."""
 
-__all__ = ["Api", "Installation", "KubernetesExecutor", "Locked", "connect", "open_api"]
+__all__ = ["Api", "Installation", "KubernetesExecutor", "Locked", "open_api"]
 
 
 def open_api(kubeconfig: Path | None, context: str | None, allowed: str | None) -> tuple[Api, str]:
@@ -47,21 +47,6 @@ def open_api(kubeconfig: Path | None, context: str | None, allowed: str | None) 
     """
     api = Api(_connect(kubeconfig, context), patience=0.0)  # an error of the first request is reported at once
     return api, discovery.identify(api, allowed)
-
-
-def connect(
-    kubeconfig: Path | None,
-    context: str | None,
-    allowed: str | None,
-    *,
-    namespace: str | None = None,
-    backups: Path | None = None,
-    may_create_pods: bool = False,
-) -> KubernetesExecutor:
-    """Find Kube-OVN in that cluster. ``may_create_pods``: also to look into the directory of nodes without a pod."""
-    api, uid = open_api(kubeconfig, context, allowed)
-    found = discovery.find(api, uid, namespace)
-    return KubernetesExecutor(api, found, backups=backups, may_create_pods=may_create_pods)
 
 
 AGENT = "openvswitch"
