@@ -7,6 +7,7 @@ import sys
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import closing, contextmanager
 from dataclasses import replace
+from functools import cache
 from typing import TYPE_CHECKING, cast
 
 import click
@@ -167,8 +168,12 @@ class Session:
     def _planned(self, wanted: Wanted, saved: Plan | None, patience: float) -> tuple[ClusterView, Plan]:
         deadline, told = self.executor.now() + patience, False
         while True:
-            view = with_backups(self.executor.view(), self.lock.runs)
-            made = plan_anew(wanted, saved, view, self.executor.files, self.executor.installation.uid)
+            files = cache(self.executor.files)
+            for _ in range(2):  # files are read after the look: with later writes they seem to be ahead of the leader
+                view = with_backups(self.executor.view(), self.lock.runs)
+                made = plan_anew(wanted, saved, view, files, self.executor.installation.uid)
+                if all(check.id != "LAST-COPY" for check in made.refusals):
+                    break
             passing = made.refusals and all(check.id in PASSING for check in made.refusals)
             if not passing or self.executor.now() >= deadline:
                 return view, made

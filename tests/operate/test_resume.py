@@ -14,6 +14,7 @@ from harness.cluster.run_record import RunRecord, dump, load
 from harness.commands import operate
 from harness.commands.past_runs import reverse, ways_on
 from harness.errors import BadInput, ExitCode, OvnswapError
+from harness.executor import Reply
 from harness.procedures.wanted import Wanted, make
 from harness.report.durations import UNKNOWN, durations
 from harness.runner.cluster_writes import ClusterWrites
@@ -234,3 +235,17 @@ def test_a_run_with_nothing_left_to_do_does_not_end_well_on_a_broken_cluster(
     assert result.exit_code == ExitCode.NEEDS_ATTENTION, result.output
     assert "something else is wrong) -> ovnswap status" in complaint(result)
     assert f"ovnswap plan repair {THIRD}" in operators.type("status").stdout
+
+
+def test_writes_between_the_look_and_the_files_make_no_last_copy(
+    operators: Operators, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """A server answers too late for one look. Its file is read seconds later, and has entries that the look lacks."""
+    lab, answer = operators.lab, operators.lab.status_text
+    lab.client().start()
+    silent = {(Database.SB, OLD)}
+    monkeypatch.setattr(lab, "status_text", lambda *asked: Reply(142, "") if asked in silent else answer(*asked))
+    operators.before("files", lambda: (silent.clear(), lab.sleep(3.0)))
+    result = operators.type("apply", "remove", OLD, "--yes", "--until", "back up nb")
+    assert "LAST-COPY" not in result.output
+    assert result.exit_code == ExitCode.STOPPED_SAFE, result.output
