@@ -1,4 +1,4 @@
-"""A script that is run as it is, in a sandbox and a lab: once calm, then with something going wrong at each change."""
+"""A script that is run as it is, in a lab: once calm, then with something going wrong at each change."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from typing import Any
 
 from harness.cluster.spec import ClusterSpec
 from harness.commands.output import say
-from harness.commands.programs import VERDICTS
+from harness.commands.programs import VERDICTS, is_program
 from harness.commands.run_findings import Again, book_of, cause, findings, never_ends
 from harness.console.requests import Asked
 from harness.errors import BadInput, ExitCode
@@ -23,10 +23,9 @@ from harness.gate.cluster_matrix import ClusterVariant
 from harness.gate.gate import Settings
 from harness.gate.subject import Subject
 from harness.gate.verdict import LONGEST_STALL, GateResult, Refused, StageResult, fails, figures, ways
-from harness.lab_api import sandbox
 from harness.lab_api.program import hides_nodes, home_of, named_nodes
-from harness.lab_api.scripts import Ran, run
-from harness.lint import CAUSES, LINES, Finding
+from harness.lab_api.scripts import PLAYED, Ran, run
+from harness.lint import CAUSES, LINES, WARNING, Finding
 from harness.lint.rules import FAILS, UNTRIED
 from harness.procedures.wanted import Wanted
 from harness.rehearsal import fault_catalogue
@@ -53,7 +52,7 @@ whatever a script does."""
 
 NO_PROGRAM = re.compile(
     r"(?m).*(?:: (?:command )?not found$|No module named|resolve module|no hosts matched|Could not find or access"
-    r"|: line \d+: .*: No such file or directory).*"
+    r"|Error: open |: line \d+: .*: No such file or directory).*"
 )
 NOT_INSTALLED = re.compile(r"(?m)^/script/.*: command not found$")
 MISSING = re.compile(rf"{NO_PROGRAM.pattern}|.*(\(NotFound\)|the path \".*\" does not exist).*")
@@ -84,6 +83,12 @@ class Tried:
     @property
     def all_runs(self) -> list[Ran]:
         return [self.calm, *(ran for _, ran in (*self.others, *self.hurt))]
+
+    @property
+    def way(self) -> str:
+        """How the runs were made."""
+        others = [ran.way for ran in self.all_runs if ran.way != self.calm.way and self.calm.way == PLAYED]
+        return f"{PLAYED}, but {len(others)} of them {others[0]}" if others else self.calm.way
 
     @property
     def untried(self) -> list[Refused]:
@@ -163,6 +168,7 @@ def gated(subject: Subject, settings: Settings) -> GateResult:
         strict=settings.strict,
         refused=refused,
         coverage=tried.coverage,
+        way=tried.way,
     )
 
 
@@ -172,16 +178,22 @@ def _again(subject: Subject, case: Case, stopped: Callable[[], bool] = never) ->
     return lambda spec, last: run(Path(subject.file), spec, (), case.seed, stopped, last=last, **options)
 
 
-def linted(subject: Subject) -> tuple[Runbook, list[Finding]]:
-    """For lint: the procedure of a program as one run without a fault shows it, and what is wrong with it.
+def linted(subject: Subject, book: Runbook | None = None) -> tuple[Runbook, list[Finding]]:
+    """For lint: the procedure of a program as one run without a fault shows it, and what is wrong with it. The rules
+    have judged the ``book``, if there is one: then only what goes wrong in the run is added.
 
     Raises :class:`BadInput` for what can't be run here, or changes nothing.
     """
     case = case_of(Path(subject.file), subject.base, None, subject.arguments)
-    calm = _one(Path(subject.file), subject.arguments, subject.data, case, never)
+    way = PLAYED if book and not (book.untried and is_program(subject.file)) else ""
+    calm = run(Path(subject.file), case.spec, arguments=subject.arguments, data=subject.data, way=way)
     _check_changes(Path(subject.file), calm)
     _check_lab(subject, calm, refused=bool(calm.refused))
-    found = [*findings(subject, case.spec, calm, _again(subject, case))]
+    if book and calm.code and not calm.made and not calm.harm:
+        raise BadInput(
+            f"{subject.file}:{calm.line}: it stops before its first change", why="the lab's cluster is healthy"
+        )
+    found = [] if book else [*findings(subject, case.spec, calm, _again(subject, case))]
     for one in (one for one in calm.refused if one.changes or one.decides):
         level, why = LINES[UNTRIED]
         fix = "try it on a cluster that may break"
@@ -190,9 +202,12 @@ def linted(subject: Subject) -> tuple[Runbook, list[Finding]]:
         asked = cause(subject, case.spec, calm, _again(subject, case)) or Asked(0.0, "", "")
         seen, fix = f"{asked.typed}: {wrong[0]}", f"ovnswap rehearse {subject.file} --as-is --calm tells how"
         why = "a run without any fault went wrong"
-        found.append(Finding(FAILS, LINES[FAILS][0], asked.file or subject.file, asked.line or 1, seen, why, DOCS, fix))
-    book = book_of(subject, calm) or Runbook(subject.file, "run", 1, calm.first.nodes[0], (), ())
-    return replace(book, changes=len(calm.changes)), sorted(found, key=lambda one: (one.file, one.line))
+        level = WARNING if book and not calm.faults else LINES[FAILS][0]  # the pause depends on who leads
+        found.append(Finding(FAILS, level, asked.file or subject.file, asked.line or 1, seen, why, DOCS, fix))
+    if book is None:
+        book = book_of(subject, calm) or Runbook(subject.file, "run", 1, calm.first.nodes[0], (), ())
+        book = replace(book, changes=len(calm.changes))
+    return replace(book, way=calm.way, untried=()), sorted(found, key=lambda one: (one.file, one.line))
 
 
 def _check_lab(subject: Subject, calm: Ran, *, refused: bool) -> None:
@@ -272,9 +287,8 @@ def rehearse(
     """``runs`` with a fault, after one without, and after one for each of ``others``; ``budget`` are seconds after
     which no more begin; ``jobs`` at once. ``stopped`` says whether to stop; None: signals are handled here.
 
-    Raises :class:`BadInput` where there is no sandbox, and for what is no script: then nothing is run.
+    Raises :class:`BadInput` for what can't be run here, and for what is no script.
     """
-    sandbox.require()
     began = time.monotonic()
     until = began + budget if budget else float("inf")
     with stopping() if stopped is None else nullcontext(stopped) as stop:
@@ -317,7 +331,8 @@ def once(name: str, case: Case, words: Words, form: str, data: bytes) -> tuple[s
     code = ExitCode.FAILED if ran.faults else ExitCode.OK
     if form == "json":
         return dump(summary_data(summary, words)), code
-    told = [*story_lines(summary), *(f"BROKEN:  {clean(fault)}" for fault in ran.faults[1:]), "printed:", *_tail(ran)]
+    told = [*story_lines(summary), *(f"BROKEN:  {clean(fault)}" for fault in ran.faults[1:])]
+    told += [f"how:     {clean(ran.way)}", "printed:", *_tail(ran)]
     return "\n".join(told), code
 
 
@@ -328,7 +343,7 @@ def lines(name: str, tried: Tried) -> list[str]:
     of = f"{len(tried.hurt)} of {tried.total:,} faults tried"
     of = f"{SPOKEN[FIRST_ROUND]} tried ({len(tried.hurt):,} of {tried.total:,})" if tried.extent == FIRST_ROUND else of
     found = [f"{VERDICTS[tried.code]}: {clean(name)}, run as it is: {of}, {rate:.0f} runs a minute"]
-    found.append(f"calm:    {_words(calm)}")
+    found += [f"how:     {clean(tried.way)}", f"calm:    {_words(calm)}"]
     found += [f"BROKEN:  {clean(fault)}" for fault in calm.faults]
     if calm.faults:
         found += ["         it ends badly without any fault, so none was tried", "printed:", *_tail(calm)]
@@ -357,6 +372,7 @@ def data(name: str, tried: Tried) -> dict[str, object]:
         "kind": "ScriptRuns",
         "script": name,
         "verdict": VERDICTS[tried.code],
+        "way": tried.way,
         "runs": 1 + len(tried.hurt),
         "places": tried.total,
         "calm": {"exitCode": tried.calm.code, "changes": len(tried.calm.changes), "broken": list(tried.calm.faults)},

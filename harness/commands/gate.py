@@ -229,7 +229,7 @@ class _Given:
 
     def _read(self, subject: Subject, settings: Settings) -> GateResult:
         """A procedure that was read; one that builds databases anew is typed, as the simulation knows no such step."""
-        if subject.verb == "recover" and not self.why and not programs.unavailable():
+        if subject.verb == "recover" and not self.why:
             from harness.commands import as_is
 
             data = runbook.only(subject.data, subject.file, subject.verb)
@@ -253,9 +253,9 @@ def _given(name: str, values: dict[str, Any], home: ClusterSpec | None) -> _Give
         unread = error
     runs = runs or any(one.typed for one in subjects)
     data, arguments = read_file(name) if unread or runs else b"", values["arguments"]
-    why = programs.unavailable() if unread or runs else ""
-    if why and values["sandbox"]:
-        raise BadInput(f"{name} can't be run here", why=why, todo="leave --sandbox out, and it is only read")
+    if values["sandbox"] and (unread or runs) and (why := programs.unavailable()):
+        raise BadInput(f"{name} can't be run here", why=why, todo="leave --sandbox out: shell scripts need none")
+    why = programs.unavailable(name) if unread or runs else ""
     why = why or programs.to_fill_in(data)
     if unread and why:
         raise unread
@@ -426,7 +426,7 @@ def _measurable(text: str, values: dict[str, Any]) -> list[Subject]:
     if not programs.is_program(text):
         return _subjects(text, values)
     data = read_file(text)
-    if why := programs.unavailable() or programs.to_fill_in(data):
+    if why := programs.unavailable(text) or programs.to_fill_in(data):
         say(f"read, not run: {text}: {why}")
         return _subjects(text, values)
     return [Subject(text, "run", "script", text, 1, data, base=_where(values, None), arguments=values["arguments"])]

@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Sequence
 from contextlib import suppress
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -25,7 +26,7 @@ from harness.errors import BadInput, ExitCode, reading
 from harness.gate.subject import Subject, as_book, other_member_leads
 from harness.lint import ERROR, NOTE, Finding
 from harness.lint import lint as judge
-from harness.lint.rules import UNCLEAR
+from harness.lint.rules import UNCLEAR, UNTRIED
 from harness.report import data
 from harness.report import lint as report
 from harness.runbook import AIMLESS, Runbook
@@ -123,7 +124,7 @@ def _on(
 @source_options
 @click.pass_context
 def lint(context: click.Context, /, file: str, node: str, verb: str | None, strict: bool, **values: Any) -> None:
-    """Say what is wrong with RUNBOOK (a page, a script). A program that can't be read is run in a sandbox.
+    """Say what is wrong with RUNBOOK (a page, a script). It is played on a lab, or run in a sandbox.
 
     Each finding has an id, a line, the reason, and what to write instead. Exit codes: 0 no errors, 1 errors (with
     --strict: or warnings), 2 no runbook, or nothing says which node it is about.
@@ -149,34 +150,39 @@ def lint(context: click.Context, /, file: str, node: str, verb: str | None, stri
 def _read_or_run(
     context: click.Context, source: ClusterSource, content: bytes, file: str, node: str, verb: str | None
 ) -> tuple[list[Runbook], list[Finding]]:
-    """What reading finds; for a program that can't be read whole, what a run in a sandbox does, if there can be one."""
-    books, found, unread = list[Runbook](), list[Finding](), None
+    """What the rules find in the commands that it types, and what goes wrong in a run without a fault. Where the rules
+    can't follow a program, the run alone judges."""
+    bound, unread, is_program = list[tuple[Runbook, ClusterView]](), None, programs.is_program(file)
     try:
-        books, found = _judged(context, source, content, file, node, verb)
+        bound = _bound(context, source, content, file, node, verb)
     except BadInput as error:
         unread = error
-    arguments = context.meta[programs.ARGUMENTS] or (node,) * bool(node and re.search(rb"\$\{?1\b", content))
-    said, is_program = str(unread), programs.is_program(file)
+    books, found = [book for book, _ in bound], [finding for book, view in bound for finding in judge(book, view)]
+    arguments, said, book = context.meta[programs.ARGUMENTS], str(unread), None
     if unread is None:
         unclear = [one.fix for one in found if one.rule == UNCLEAR]
-        runs = is_program and bool(unclear) and not any(" KiB" in fix for fix in unclear)  # it would fill the memory
+        runs = is_program and bool(unclear or arguments) and not re.search(" KiB|not end", "".join(unclear))
+        if not runs and books[0].fits and programs.is_played(file) and all(one.level != ERROR for one in found):
+            runs, book, node = True, books[0], books[0].node.name
     elif " is no runbook: it has no" in said or " is no runbook: it only" in said:
         runs = is_program and programs.calls_others(file)
     elif is_program:
         runs = bool(re.search(rf"understood|is a program|no command kicks|{AIMLESS}", said) or arguments)
     else:
         runs = AIMLESS in said and " not understood" not in said
-    if (
-        runs
-        and (source.files or source.backend == "sim")
-        and not (programs.to_fill_in(content) or programs.unavailable())
-    ):
+    if runs and (source.files or source.backend == "sim") and (book or not programs.to_fill_in(content)):
         from harness.commands import as_is, twin
 
+        base = twin.lab_of(context, source)
+        if book and not source.files:
+            view = bound[0][1]
+            base = replace(runbook.like(view, node), versions=view.versions, begin=base.begin)
+        arguments = arguments or (node,) * bool(node and re.search(rb"\$\{?1\b", content))
+        subject = Subject(file, "run", "script", file, 1, content, base=base, arguments=arguments)
         try:
-            base = twin.lab_of(context, source)
-            book, found = as_is.linted(Subject(file, "run", "script", file, 1, content, base=base, arguments=arguments))
-            return [book], found
+            ran, more = as_is.linted(subject, book)
+            kept = [one for one in found if book and one.rule != UNTRIED]  # the run has tried these lines
+            return [ran], sorted([*kept, *more], key=lambda one: one.line)
         except BadInput as error:
             if " is no runbook: " not in said or "changes nothing here: exit code 0" not in str(error):
                 say(f"read, not run: {error}")
@@ -185,10 +191,10 @@ def _read_or_run(
     return books, found
 
 
-def _judged(
+def _bound(
     context: click.Context, source: ClusterSource, content: bytes, file: str, node: str, verb: str | None
-) -> tuple[list[Runbook], list[Finding]]:
-    """Its procedures, and what is wrong with them."""
+) -> list[tuple[Runbook, ClusterView]]:
+    """Its procedures, each with its cluster."""
     on_lab = not source.files and source.backend in executors.LAB_BACKENDS
     written = runbook.written_for(content, file, verb or "") if on_lab else []
     if written:
@@ -202,4 +208,4 @@ def _judged(
     bound = [(book, view) for book, view in bound if verb in (None, "all", book.verb)]
     if not bound:
         raise BadInput(f"{file} has no procedure to {verb} a node", todo="leave --verb out")
-    return [book for book, _ in bound], [finding for book, view in bound for finding in judge(book, view)]
+    return bound

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import re
-import shutil
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from pathlib import Path
@@ -12,8 +11,7 @@ import click
 
 from harness.commands.help_text import SectionCommand
 from harness.errors import ExitCode
-from harness.runbook.source_file import LONGEST, command_of
-from harness.util import extras
+from harness.runbook.source_file import LONGEST, called, command_of
 
 VERDICTS = {
     ExitCode.OK: "passed",
@@ -41,19 +39,21 @@ def overall(codes: Iterable[ExitCode]) -> ExitCode:
 
 def is_program(name: str) -> bool:
     """Whether the file ``name`` is run, and not typed from."""
+    return bool(_command(name))
+
+
+def _command(name: str) -> list[str]:
     if not Path(name).is_file():
-        return False
+        return []
     with Path(name).open("rb") as file:
-        return bool(command_of(Path(name), file.read(LONGEST).decode(errors="replace")))
+        return command_of(Path(name), file.read(LONGEST).decode(errors="replace"))
 
 
 def calls_others(name: str) -> bool:
     """Whether a program that can be run names files beside it, so that what it does may stand there."""
-    if unavailable():
-        return False
-    from harness.lab_api.program import called
-
-    return bool(called(Path(name), Path(name).read_text(encoding="utf-8", errors="replace"))[1])
+    return not unavailable(name) and bool(
+        called(Path(name), Path(name).read_text(encoding="utf-8", errors="replace"))[1]
+    )
 
 
 def to_fill_in(data: bytes) -> str:
@@ -64,13 +64,16 @@ def to_fill_in(data: bytes) -> str:
     return f"{found[1]} is to be filled in" if found else ""
 
 
-def unavailable() -> str:
-    """Why programs can't be run here; "" if they can."""
-    try:
-        from harness.lab_api import sandbox, scripts  # noqa: F401
-    except ImportError as error:
-        return f"{error.name} is not installed: {extras.install('lab')}"
-    return sandbox.unavailable() or ("" if shutil.which("kubectl") else "kubectl is not installed")
+def unavailable(name: str = "") -> str:
+    """Why the program ``name``, or any, can't be run here; "" if it can. Pages and shell scripts are played."""
+    from harness.lab_api import scripts
+
+    return "" if name and is_played(name) else scripts.unavailable()
+
+
+def is_played(name: str) -> bool:
+    """Whether the file is a page or a shell script."""
+    return _command(name)[:1] in ([], ["bash"], ["sh"])
 
 
 ARGUMENTS = "harness.arguments"

@@ -300,7 +300,7 @@ def _run_as_is(context: click.Context, file: str, verb: str | None) -> None:
         raise BadInput("a script is run against a simulated cluster", todo="leave out --backend")
     with held():
         from harness.commands import as_is
-    say(f"on: {source.words()}; the script runs in a sandbox and reaches nothing else")
+    say(f"on: {source.words()}; the script reaches nothing else")
     budget = seconds_of(given.time_budget) if given.time_budget else None
     arguments, part = context.meta[ARGUMENTS], runbook.only(Path(file).read_bytes(), file, verb) if verb else b""
     case = as_is.case_of(Path(file), twin.lab_of(context, source), source.options.seed, arguments)

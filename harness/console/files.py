@@ -134,7 +134,7 @@ class MachineTree(Tree):
         if database is not None:
             return self._machine.disks.get(database, b"damaged")
         if header is not None:
-            return self._machine.headers[header]
+            return self._machine.headers.get(header, b"")
         return super().read(path) if super().is_file(path) else b""
 
     def write(self, path: str, content: Content) -> None:

@@ -31,6 +31,7 @@ MADE = ("/var/tmp", "/var/log", "/var/lock", "/var/run", "/var/backups", "/run/l
 """Empty directories that scripts expect on any machine."""
 ON_NODES = ("cp", "ls", "mv", "ovsdb-tool", "rm", "unlink")
 """What these do with the databases' files happens on the nodes on which a script is typed."""
+KNOWN = {"PATH": "/usr/bin:/bin", "USER": "root", "UID": "0", "EUID": "0", "HOSTNAME": "lab"}
 _OF_CLIENT = ("context", "kubeconfig", "namespace", "request-timeout")
 
 
@@ -85,8 +86,7 @@ class Prompt(Watcher):
     def missing(self, shell: Shell, name: str) -> str:
         if name in ("RANDOM", "BASH_VERSION", "BASH_VERSINFO", "FUNCNAME", "BASH_COMMAND", "BASH_LINENO", "_"):
             raise Unknown(f"${name}: this shell does not have that")
-        known = {"PATH": "/usr/bin:/bin", "USER": "root", "UID": "0", "EUID": "0", "HOSTNAME": "lab"}
-        return known.get(name) or super().missing(shell, name)
+        return KNOWN.get(name) or super().missing(shell, name)
 
     async def call(self, call: Call, program: Program | None) -> int:
         shell, directory = call.shell, self.cluster.spec.directory
@@ -122,7 +122,7 @@ class Prompt(Watcher):
         if call.name == "helm":
             self._remember(call, ["helm", *call.words])
         text, inner = script(call.name).replace("kube-system", self.cluster.spec.namespace), call.shell.sub()
-        inner.variables["OVNSWAP_LAB_HERE"] = self.here[0]
+        inner.variables |= {"OVNSWAP_LAB_HERE": self.here[0], "OVNSWAP_LAB_CLOCK": "played"}
         before, self._in_program = self._in_program, True
         try:
             return await inner.call(["sh", "-c", text, call.name, *call.words], call.streams, functions=False)
@@ -152,9 +152,9 @@ class Prompt(Watcher):
         if names[:1] == ["ko"] and (names[2:3] not in (["status"], ["kick"]) or len(names) != 3 + ("kick" in names)):
             return await self._script(replace(call, name="kubectl-ko", words=call.words[call.words.index("ko") + 1 :]))
         namespace = options["namespace"].value if "namespace" in options else self._namespace
-        if names[:1] == ["exec"] and names[2:]:
+        if names[:1] == ["exec"] and names[2:3] == ["--"] and names[3:]:
             source = call.streams.read if "stdin" in options else Input()
-            inside = replace(call, words=names[2 + (names[2] == "--") :], streams=replace(call.streams, read=source))
+            inside = replace(call, words=names[3:], streams=replace(call.streams, read=source))
             named = ("-n", namespace) * ("namespace" in options)
             return await self._remote(inside, ("kubectl", *named, "exec", names[1], "--"), namespace, names[1])
         typed = [word for name, part in options.items() if name not in _OF_CLIENT for word in part.typed]
@@ -193,6 +193,8 @@ class Prompt(Watcher):
             name, shell = self.shell_in(namespace, name)
         except (NotRunning, Refusal) as problem:
             return call.fail(str(problem))
+        except Unsure:
+            raise Unknown(f"kubectl exec {name}: only the real kubectl can do that") from None
         if place[0] == "ssh":
             shell.programs = {**shell.programs, **self.clients}
         outer = call.shell

@@ -158,6 +158,19 @@ def _parts(node: Node) -> list[Node]:
     return [one for one in node.named_children if one.type != "comment"]
 
 
+def _redirects(node: Node) -> list[Node]:
+    return [one for one in node.children if one.type.endswith("_redirect")]
+
+
+def _joined(nodes: Iterable[Node]) -> list[str]:
+    """The words as they are written: the grammar gives a pattern in parts."""
+    found, end = list[str](), -1
+    for one in nodes:
+        found.append((found.pop() if one.start_byte == end and one.is_named else "") + grammar.source(one))
+        end = one.end_byte if one.is_named else -1
+    return found
+
+
 @dataclass(slots=True)
 class Shell:
     """``programs`` are what is on the PATH; ``note`` is told of what this shell does not have."""
@@ -320,7 +333,7 @@ class Shell:
     async def _statement(self, node: Node, streams: Streams, redirects: Sequence[Node] = ()) -> int:
         """The grammar gives the ``redirects`` of a list's or a pipe's last command to the whole."""
         (file, first), kind, text = self._origin, node.type, grammar.source(node)
-        redirects = [*node.children_by_field_name("redirect") * (kind != "function_definition"), *redirects]
+        redirects = [*_redirects(node) * (kind != "function_definition"), *redirects]
         body = node.child_by_field_name("body")
         if kind == "redirected_statement" and body is not None:
             return await self._statement(body, streams, redirects)
@@ -420,7 +433,7 @@ class Shell:
         written: dict[str, bytearray] = {}
         try:
             for one in redirects:
-                for inner in (one, *one.children_by_field_name("redirect")):
+                for inner in (one, *_redirects(one)):
                     streams = await self._redirect(inner, streams, written)
             try:
                 return await work(streams)
@@ -430,7 +443,8 @@ class Shell:
         except NoFile as problem:
             if "in this lab" in str(problem) or re.search(r"> *['\"]?/(proc|sys|dev|etc)/", grammar.source(one)):
                 self.note(f"writing {grammar.source(one).lstrip('&> ')}: not in this lab")
-            streams.err(f"{self.name}: 1: cannot open {grammar.source(one).lstrip('<&> ')}: {problem}\n".encode())
+            where = f"line {self.frames[0].line or 1}: {grammar.source(one).lstrip('<&> ')}"
+            streams.err(f"{self.name}: {where}: {problem}\n".encode())
             return 1
 
     async def _redirect(self, node: Node, streams: Streams, written: dict[str, bytearray]) -> Streams:
@@ -438,7 +452,7 @@ class Shell:
         targets = node.children_by_field_name("destination")
         if node.type == "herestring_redirect":
             return replace(streams, read=Input(f"{await words.text(node.named_children[-1])}\n".encode()))
-        if len(targets) > 1 or parts.keys() & {"pipeline", "command", "list"}:
+        if len(targets) > 1 or (node.type == "heredoc_redirect" and not all(map(_OF_DOCUMENT.search, parts))):
             raise Unknown(f"{grammar.source(node)[:80]}: this shell does not have that")
         how = next(one.type for one in node.children if not one.is_named)
         if node.type == "heredoc_redirect":
@@ -511,8 +525,8 @@ class Shell:
             patterns = item.children_by_field_name("value")
             if item.child_by_field_name("fallthrough"):
                 raise Unknown("case with ;&: this shell does not have that")
-            for one in patterns:
-                if re.fullmatch(pattern(await words.of(grammar.source(one))), about):
+            for text in _joined(patterns):
+                if re.fullmatch(pattern(await words.of(text)), about):
                     return await self._all([one for one in item.children if one not in patterns], streams)
         return 0
 
@@ -567,16 +581,12 @@ class Shell:
         text, words = grammar.source(node), self._words(streams)
         if not text.startswith("[["):
             return await self._command(grammar.parse(f"test {text[1:-1]}").root_node.children[0], streams)
-        nodes, tokens, end = node.children[-2:0:-1], list[str](), -1
+        nodes, leaves = node.children[-2:0:-1], list[Node]()
         while nodes:
             one = nodes.pop()
-            if one.type.endswith("_expression"):
-                nodes += reversed(one.children)
-                continue
-            joins = one.start_byte == end and one.is_named and tokens[-1] not in ("(", "!")
-            tokens.append((tokens.pop() if joins else "") + grammar.source(one))
-            end = one.end_byte
-        return int(not await self._either(tokens, words, streams))
+            nodes += reversed(one.children) if one.type.endswith("_expression") else ()
+            leaves += [] if one.type.endswith("_expression") else [one]
+        return int(not await self._either(_joined(leaves), words, streams))
 
     async def _either(self, tokens: list[str], words: Words, streams: Streams) -> bool:
         for joint in ("||", "&&"):
@@ -620,10 +630,9 @@ class Shell:
             raise Unknown(f"{name} calls itself again and again")
         if functions and name in self.functions:
             file, line, node = self.functions[name]
-            redirects = node.children_by_field_name("redirect")
             with self._scope(), self._with(parameters=rest, _origin=(file, line)):
                 try:
-                    return await self._statement(_field(node, "body"), streams, redirects)
+                    return await self._statement(_field(node, "body"), streams, _redirects(node))
                 except Returned as returned:
                     return returned.code
         base = posixpath.basename(name)
@@ -638,6 +647,7 @@ class Shell:
 
 
 _SIMPLE = ("command", "pipeline", "subshell", "test_command", "variable_assignment")
+_OF_DOCUMENT = re.compile("^heredoc|_redirect$|^file_descriptor")
 _SAME = {
     **dict.fromkeys(("for_statement", "c_style_for_statement"), "while_statement"),
     "redirected_statement": "nothing",

@@ -153,12 +153,13 @@ class Over(Exception):
 
 class PlayedTimes(Times):
     """The clock of a script: it goes on when the script asks or waits, and only then. At ``until``, in cluster seconds,
-    and when somebody has ``stopped`` it, :class:`Over` is raised. While it is ``frozen`` no time passes."""
+    and when somebody has ``stopped`` it, :class:`Over` is raised. Nothing is awaited for longer than ``patience``,
+    and while it is ``frozen`` no time passes."""
 
     def __init__(self, cluster: LabCluster) -> None:
         began, today = cluster.kube.now(), time.time() // DAY * DAY
         super().__init__(cluster, 1.0, lambda: today + cluster.kube.now() - began)
-        self.until, self.frozen = math.inf, False
+        self.until, self.patience, self.frozen = math.inf, math.inf, False
         self.stopped: Callable[[], bool] = lambda: False
 
     def advance(self) -> None:
@@ -168,10 +169,10 @@ class PlayedTimes(Times):
         self._pass(REQUEST * max(1, self.repeated // OFTEN) ** 2)
 
     async def sleep(self, seconds: float, *, limit: bool = False) -> None:
-        self._pass(seconds)
+        self._pass(min(seconds, self.patience))
 
     async def within(self, seconds: float, is_over: Callable[[], bool]) -> bool:
-        for _ in range(0 if self.frozen else math.ceil(seconds / STEP)):
+        for _ in range(0 if self.frozen else math.ceil(min(seconds, self.patience) / STEP)):
             self._pass(STEP)
             if is_over():
                 return True

@@ -707,7 +707,7 @@ async def command(call: Call) -> int:
 
 
 async def cd(call: Call) -> int:
-    target = call.words[0] if call.words else "/root"
+    target = call.words[-1] if call.words else "/root"
     if not call.shell.files.is_folder(target):
         return call.fail(f"can't cd to {target}", 2)
     call.shell.files.here = call.shell.files.whole(target)
@@ -775,6 +775,8 @@ async def source(call: Call) -> int:
     """And eval."""
     if call.name == "eval":
         return await call.shell.include(" ".join(call.words), call.streams)
+    if not call.shell.files.is_file(call.words[0]):
+        raise Unknown(f"{call.words[0]}: no file beside the script has that name")
     text = (await _input(call, call.words[:1])).decode(errors="replace")
     try:
         return await call.shell.include(text, call.streams, (call.shell.files.whole(call.words[0]), 1))

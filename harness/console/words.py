@@ -85,7 +85,7 @@ class Words:
     def _files(self, field: str) -> list[str]:
         folder, name = posixpath.split(field)
         files, folder = self._shell.files, shown(folder)
-        if not re.search(r"[*?]|\[.+\]", name) or not files.is_folder(folder or "."):
+        if not re.search(r"[*?]|\[[^]]{1,9}\]", name) or '"' in name or not files.is_folder(folder or "."):
             return [shown(field)]
         names = (one for one in files.names(folder or ".") if one[0] != "." or name[0] == ".")
         return [posixpath.join(folder, one) for one in names if re.fullmatch(pattern(name), one)] or [shown(field)]

@@ -30,7 +30,7 @@ from harness.rehearsal import rebind
 from harness.rehearsal.case import Case
 from harness.rehearsal.lab_setup import opened
 from harness.runbook import Runbook, Written, WrittenFor
-from harness.runbook.untried import UNPLACED
+from harness.runbook.commands import UNPLACED
 
 BY_NAME = re.compile(r"(guarded|documented)(?::(remove|add|replace))?")
 VERBS = {"guarded": ("remove", "add", "replace"), "documented": ("remove", "add", "replace")}

@@ -119,6 +119,8 @@ class GateResult:
     """How much has to be tried for a verdict."""
     coverage: tuple[int, int] = (0, 0)
     """How often a kind of fault was tried at a step, and how often it can come at one."""
+    way: str = ""
+    """How a script was run; "" for steps."""
 
     @property
     def extent(self) -> str:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import re
 import shlex
 from collections.abc import Sequence
@@ -18,21 +17,17 @@ from harness.errors import BadInput
 from harness.lab_api.folders import own
 from harness.lab_api.sandbox import OUTSIDE
 from harness.runbook import clusters, markdown_page
-from harness.runbook.places import EVERY, OWN
-from harness.runbook.source_file import Typed, command_of
+from harness.runbook.machines import EVERY, OWN
+from harness.runbook.player import READS
+from harness.runbook.source_file import INVENTORY, Typed, called, command_of, moved, read
 from harness.runbook.wrappers import script_in
 
-READS = 15
-"""Cluster seconds that somebody who types a page's commands takes for each answer."""
-LARGEST, MOST = 200_000, 200
-"""Bytes of a called file that is read, and how many are."""
 _HERE = re.compile(r"\b(kubectl|ssh|helm)\b")
 """Programs that the lab's nodes do not have: what is typed with them on a node works here, too."""
 _BY_PATH = re.compile(
     rf"(?<![\w./}}!-])(?:/usr(?:/local)?|/snap)?/s?bin/(kubectl|helm|ssh|{'|'.join(OUTSIDE)})(?![\w.-])"
 )
 """The path of a program that the lab has its own of."""
-_INVENTORY = re.compile(r"(?:inventory|hosts)(?:\.\w+)?")
 _NODE = re.compile(
     r"(?:^ssh (?:\S+@)?|\b(?:label|get|delete|annotate|taint|describe|patch) (?:nodes?|no)[ /]|nodeName=|/nodes/"
     r"|\b(?:drain|cordon|uncordon) )([a-z0-9][a-z0-9.-]*)(?: '?[\w./-]+?(-|=\S*)'?(?= |$))?"
@@ -56,40 +51,48 @@ class Program:
     """Of a page: its line for each line of the script."""
     anew: bool = False
     """Whether it is a page that builds the databases anew."""
+    page: str = ""
+    """The text of a page."""
 
     @classmethod
     def of(cls, path: Path, spec: ClusterSpec, arguments: Sequence[str] = (), data: bytes = b"") -> Program:
         """``data``: what counts of the file, if not all. Raises :class:`BadInput` for a page without commands."""
-        content, members = data.decode(errors="replace") or _read(path), spec.node_names()[: spec.members]
+        content, members = data.decode(errors="replace") or read(path), spec.node_names()[: spec.members]
         command, here, numbers, anew = command_of(path, content), members[0], list[int](), False
         content = script_in(content, path.name) or content
+        page = "" if command else content.replace("\r\n", "\n")
         if not command:
             homes = runbook.written_for(content.encode(), path.name)
             anew = bool(homes) and homes[0].verb == "recover"
-            here = next((one.node for one in homes if one.node in spec.node_names()), members[0 if anew else -1])
-            content, numbers = script_of_page(content.replace("\r\n", "\n"), path.name, here, members)
+            usual = spec.node_names()[-1] if homes and homes[0].verb == "add" else members[0 if anew else -1]
+            here = next((one.node for one in homes if one.node in spec.node_names()), usual)
+            content, numbers = script_of_page(page, path.name, here, members)
             command = ["bash", "/script/page.sh"]
         command[0] = "bash" if command[0] == "sh" else command[0]
         shown, texts = called(path, content)
-        if command[0] == "ansible-playbook" and (inventory := next(filter(_INVENTORY.fullmatch, shown), None)):
+        if command[0] == "ansible-playbook" and (inventory := next(filter(INVENTORY.fullmatch, shown), None)):
             command += ["-i", inventory, "-e", "ansible_python_interpreter={{ansible_playbook_python}}"]
         root = path.parents[2] if path.parent.parts[-2:] == (".github", "workflows") else path.parent
-        return cls(path, root, [*command, *arguments], {"": content, **texts}, shown, here, numbers, anew)
+        return cls(path, root, [*command, *arguments], {"": content, **texts}, shown, here, numbers, anew, page)
+
+    def played(self) -> tuple[Program, list[Typed]]:
+        """The program as the player gets it, with the lines of a page where they are, and its parts."""
+        if not self.page:
+            return self, [Typed(1, moved(self.texts[""], self.shown))]
+        parts = [one for one in markdown_page.parts(self.page) if isinstance(one, Typed) and not one.aside]
+        lines = {one.line + at: line for one in parts for at, line in enumerate(one.text.split("\n"))}
+        script = "\n".join(lines.get(at + 1, "") for at in range(max(lines)))
+        command = ["bash", f"/script/{self.path.name}"]
+        return replace(self, command=command, texts={**self.texts, "": script}, numbers=()), parts
 
     def mounts(self, folder: Path) -> list[str]:
         """bubblewrap's options that show it in /script. ``folder`` gets copies in which the paths of kubectl and of the
         called files, such as /opt/ovn/restart.sh, are those of the sandbox."""
         found = [word for name, one in self.shown.items() for word in ("--ro-bind", str(one), f"/script/{name}")]
-        names = "|".join(map(re.escape, self.shown)) or r"\0"
         for number, (name, text) in enumerate(self.texts.items()):
-            moved = _BY_PATH.sub(r"/lab/programs/\1", text)
-            moved = re.sub(
-                rf"(?<![\w./}})\"-])/(?:opt|srv|root|home|usr/local|etc)(?:/[\w.-]+)*?/({names})(?![\w.-])",
-                r"/script/\1",
-                moved,
-            )
-            if not name or moved != text or text.startswith("#!"):
-                (copy := folder / f"script{number}").write_text(moved, encoding="utf-8")
+            inside = moved(_BY_PATH.sub(r"/lab/programs/\1", text), self.shown)
+            if not name or inside != text or text.startswith("#!"):
+                (copy := folder / f"script{number}").write_text(inside, encoding="utf-8")
                 copy.chmod(0o755)
                 found += ["--ro-bind", str(copy), f"/script/{name or Path(self.command[1]).name}"]
         return [*found, "--chdir", "/script"]
@@ -145,39 +148,13 @@ def script_of_page(content: str, name: str, node: str, members: Sequence[str]) -
     return "\n".join(line for _, line in found) + "\n", [number for number, _ in found]
 
 
-def called(path: Path, content: str) -> tuple[dict[str, Path], dict[str, str]]:
-    """(paths, texts of the files) below the directory of ``path`` that ``content`` names, or that such a file names: a
-    library, manifests, a role. A playbook has its variables and its inventory too. Hidden files are left out."""
-    root = path.resolve().parent
-    root = root.parents[1] if root.parts[-2:] == (".github", "workflows") else root
-    there = {one.name for one in root.iterdir() if not one.name.startswith(".")} - {path.name}
-    if command_of(path, _read(path))[:1] == ["ansible-playbook"]:
-        content += " ".join([" group_vars host_vars", *filter(_INVENTORY.fullmatch, sorted(there))])
-    shown, texts, unread = dict[str, Path](), dict[str, str](), [content]
-    while unread:
-        for word in dict.fromkeys(re.findall(r"\w[\w./-]*", unread.pop())):
-            parts = Path(word).parts
-            names = ["/".join(parts[at:]) for at, part in enumerate(parts) if part in there and part != "roles"]
-            for name in names + [f"roles/{word.removeprefix('roles/')}"] * ("roles" in there):
-                one = (root / name).resolve()
-                if name in shown or root not in one.parents or not os.access(one, os.R_OK) or "/." in f"/{name}":
-                    continue
-                shown[name] = one
-                of_ansible = name.startswith(("roles/", "group_vars", "host_vars", "inventory"))
-                for file in sorted(one.rglob("*.y*ml")) if one.is_dir() and of_ansible else [one]:
-                    inside = root in file.resolve().parents and file.is_file() and os.access(file, os.R_OK)
-                    if inside and file.stat().st_size < LARGEST and len(texts) < MOST:
-                        unread.append(texts.setdefault(str(name / file.relative_to(one)), _read(file)))
-    return shown, texts
-
-
 def home_of(path: Path, spec: ClusterSpec, arguments: Sequence[str] = (), typed: Sequence[str] = ()) -> ClusterSpec:
     """The cluster that the program or page ``path`` is written for, with its names, addresses and ids; ``spec`` for one
     that names none, and where it is somebody's cluster already. ``arguments`` may name them, too, and what the program
     has ``typed`` in earlier runs."""
     if spec.nodes:
         return spec
-    content, homes = _read(path), list[runbook.WrittenFor]()
+    content, homes = read(path), list[runbook.WrittenFor]()
     command = command_of(path, content)
     if not command:
         text, homes = content, runbook.written_for(content.encode(), path.name)
@@ -187,7 +164,7 @@ def home_of(path: Path, spec: ClusterSpec, arguments: Sequence[str] = (), typed:
         text = "\n".join([*others.values(), content, " ".join(arguments)])
         for number, word in enumerate(arguments, 1):
             text = re.sub(rf"\$(?:{number}\b|\{{{number}\b[^}}]*\}})", word.replace("\\", ""), text)
-        hosts = "\n".join(one for name, one in others.items() if _INVENTORY.match(name))
+        hosts = "\n".join(one for name, one in others.items() if INVENTORY.match(name))
         typed = [*typed, *(f"ssh {name}" for name in re.findall(r"(?m)^\s*([a-z][a-z.-]*\d[\w.-]*):?(?: |$)", hosts))]
         with suppress(BadInput):  # a program need not be understood to be run
             if not typed and command[0] in ("bash", "sh", "ansible-playbook"):
@@ -209,7 +186,7 @@ def home_of(path: Path, spec: ClusterSpec, arguments: Sequence[str] = (), typed:
 
 def hides_nodes(path: Path, home: ClusterSpec) -> bool:
     """Whether ``path`` may name nodes in variables, and ``home`` has nodes that it does not name."""
-    content = _read(path)
+    content = read(path)
     if not command_of(path, content) and runbook.written_for(content.encode(), path.name):
         return False
     text = "\n".join([content, *called(path, content)[1].values()])
@@ -253,7 +230,3 @@ def _outline(text: str, typed: Sequence[str]) -> str:
     lines = lines or ["kubectl rollout restart deploy/ovn-central"]
     lines += [f"kubectl drain {name}" for name, sign in nodes.items() if not sign]
     return "\n".join([*lines, f": <<'_'\n{text}\n_\n"])
-
-
-def _read(path: Path) -> str:
-    return path.read_bytes().decode(errors="replace")  # with its carriage returns, which bash takes for words

@@ -1,4 +1,4 @@
-"""One run of a script as it is: in a sandbox, on a fresh lab, with what goes wrong meanwhile."""
+"""One run of a script as it is, on a fresh lab, with what goes wrong meanwhile: played, or else in a sandbox."""
 
 from __future__ import annotations
 
@@ -7,20 +7,24 @@ import math
 import re
 import shutil
 import time
-from collections.abc import Callable, Container, Iterator, Sequence
+from collections.abc import Callable, Container, Iterator, Mapping, Sequence
 from contextlib import closing, contextmanager, suppress
 from dataclasses import dataclass, field, replace
 from functools import partial
 from itertools import pairwise
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 from harness import executors
 from harness.cluster import DATABASES, ClusterView, Database
 from harness.cluster.faults import ENDS, PROPERTIES, Fault, FaultKind, FaultPlan, TimedFault
 from harness.cluster.recording import Kind, Margin, Recording
 from harness.cluster.spec import ClusterSpec
+from harness.console.changes import Changes
+from harness.console.containers import Called
 from harness.console.requests import Asked
-from harness.console.times import Times
+from harness.console.shell import Endless, Unknown
+from harness.console.times import Over, PlayedTimes, Times
 from harness.errors import BadInput, WaitTimeout
 from harness.executors.ovsdb import run_directories
 from harness.executors.sim.executor import SimulatedExecutor
@@ -33,15 +37,20 @@ from harness.lab_api.practice import Judged, Practice, prepare
 from harness.lab_api.program import Program
 from harness.lab_api.program import home_of as home_of  # noqa: PLC0414
 from harness.lab_api.refused import judged as judged_refusal
-from harness.lab_api.server import ApiServer
 from harness.rehearsal.case import Case, PlannedFault, Position
 from harness.rehearsal.fault_catalogue import named, other_end
 from harness.rehearsal.lab_setup import go_wrong, move
 from harness.rehearsal.single_run import RunSummary
 from harness.rehearsal.verdict import Verdict
-from harness.runbook.written_files import places
+from harness.runbook.commands import places
+from harness.runbook.player import LARGEST, Player
+from harness.runbook.source_file import moved as at_home
 from harness.steps import Step
 from harness.tape import Tape
+from harness.util import extras
+
+if TYPE_CHECKING:
+    from harness.lab_api.server import ApiServer
 
 AGE = 300.0
 """Cluster seconds that the cluster has run when the script begins: each hour would cost a third of a second."""
@@ -66,8 +75,8 @@ GROUPS = ("masters", "master", "control_plane", "kube_control_plane", "kube_mast
 """The groups of the lab's Ansible inventory that have every member."""
 RECOVERS = 300.0
 """Cluster seconds in which pods may become Ready again when a fault is over."""
-LARGEST = 20_000
-"""Characters of what it printed that are kept, the last ones."""
+PLAYED, SANDBOX = "played", "run in a sandbox"
+"""The two ways in which a script is run."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -95,6 +104,8 @@ class Ran:
     last: Asked | None = None
     made: tuple[tuple[int, Step], ...] = ()
     """What the changes of a run without a fault did, each with the change's number."""
+    way: str = PLAYED
+    """How it was run; for the sandbox, also why."""
 
     @property
     def faults(self) -> tuple[str, ...]:
@@ -232,41 +243,131 @@ def run(
     moved: bool = False,
     data: bytes = b"",
     last: int = 0,
+    way: str = "",
 ) -> Ran:
     """Run the script ``path`` with ``arguments`` until it ends or ``stopped``. The steps of ``hits`` are its changes,
     from 1; ``moved``: another member than the first of NODE_IPS leads; ``data``: the part of a page that is typed;
     ``last``: the change after which it is ended, if it comes so far within :data:`SHORT`.
+    It is played, and what the player can't play runs in a sandbox; ``way`` allows only one of the two.
 
-    Raises :class:`BadInput` where there is no sandbox: then nothing is run.
+    Raises :class:`BadInput` if neither is possible. In a run with a fault that counts as a command which is refused.
     """
-    sandbox.require()
-    program = Program.of(path, spec, arguments, data)
+    program, why = Program.of(path, spec, arguments, data), "it is no shell script"
+    if way == SANDBOX or "\r" in program.texts[""]:
+        why = "that was asked for" if way == SANDBOX else "its lines end with carriage returns"
+    elif lacking := [name for name, one in program.shown.items() if name not in program.texts and one.is_file()]:
+        why = f"{lacking[0]} is too large"
+    elif program.command[0] == "bash":
+        with closing(_cluster(spec, seed, moved=moved)) as cluster:
+            changes, (own, parts) = Changes(cluster, times := PlayedTimes(cluster)), program.played()
+            beside = {name: at_home(text, own.shown) for name, text in own.texts.items() if name}
+            player = Player(changes, path.name, own.page or own.texts[""], beside, own.here, page=bool(own.page))
+            books, watched, code, why = Practice(cluster, times), _Watched(changes, hits, last, stopped), None, ""
+            times.until, times.stopped = watched.longest, watched.is_over
+            try:
+                code = player.play(parts, arguments)
+            except (Over, Endless):
+                pass
+            except Unknown as unknown:
+                why = f"line {player.line}: {unknown}"
+                player.containers.note(str(unknown))
+            if not why or ((hits or seed) and unavailable()):
+                output = player.printed.decode(errors="replace")
+                return watched.result(own, books, 127 if why else code, output, player.containers.unknown)
+    if way == PLAYED:
+        raise BadInput(f"{path} can't be played ({why})", todo=f"ovnswap gate {path} runs it in a sandbox")
+    if lacks := unavailable():
+        raise BadInput(f"{path} can't be played ({why}), and there is no sandbox here", why=lacks, todo=sandbox.INSTALL)
     if shutil.which(name := program.command[0]) is None:
         raise BadInput(f"{path} needs {name}, which is not here", todo=INSTALL.get(name, "install it"))
     with stage(spec, seed, moved=moved) as lab:
-        server, longest = lab.server, SHORT + lab.cluster.now() if last else LONGEST
-        effects = _watch(lab, hits, last)
-        leaderless = tuple(str(database) for database in DATABASES if effects.first.leader(database) is None)
-        code = _follow(lab, program, lambda: stopped() or lab.cluster.now() > longest)
-        server.do(partial(mend, lab.cluster, lab.times, hits))
-        judged = server.do(partial(lab.books.end, finished=not hits or code == 0))
-        changes = tuple(program.for_people(program.placed(one)) for one in server.asked if one.number)
-        calls = {call: program.for_people(program.placed(Asked(0.0, "", "", 0, *call))) for call in server.calls}
-        noted = server.unknown
+        watched = _Watched(lab.server, hits, last, stopped, lab.boxes)
+        code = _follow(lab, program, watched.is_over)
+        ran: Ran = lab.server.do(partial(watched.result, program, lab.books, code, lab.printed(), lab.server.unknown))
+        return replace(ran, way=f"{SANDBOX} ({why})")
+
+
+def unavailable() -> str:
+    """Why nothing can be run in a sandbox here; "" if it can."""
+    try:
+        from harness.lab_api import server  # noqa: F401
+    except ImportError as error:
+        return f"{error.name} is not installed: {extras.install('lab')}"
+    return sandbox.unavailable() or ("" if shutil.which("kubectl") else "kubectl is not installed")
+
+
+class _Watched:
+    """Lets the faults come at their changes, and ends the program in ``boxes`` after the change ``last``. Without
+    faults, it notes what each change does."""
+
+    def __init__(
+        self,
+        changes: Changes,
+        hits: Sequence[PlannedFault],
+        last: int,
+        stopped: Callable[[], bool],
+        boxes: Sequence[sandbox.Sandbox] = (),
+    ) -> None:
+        assert isinstance(changes.cluster, SimulatedExecutor), "it is of the backend sim"
+        self._cluster, self._changes, self._hits, self._stopped = changes.cluster, changes, hits, stopped
+        self._effects, self.longest = Effects(self._cluster), SHORT + self._cluster.now() if last else LONGEST
+
+        def come(position: Position, asked: Asked) -> None:
+            for hit in hits:
+                if (hit.step, hit.position) == (asked.number, position):
+                    inject(self._cluster, hit, 0.0)
+                elif (hit.step, hit.position, position) == (asked.number, Position.DURING, Position.AFTER):
+                    inject(self._cluster, hit, MOMENT)
+            if not hits:
+                (self._effects.before if position is Position.BEFORE else self._effects.after)(asked)
+            if (asked.number, position) == (last, Position.AFTER):
+                self.longest = -math.inf
+                for box in boxes:
+                    box.process.kill()
+
+        changes.before_change, changes.after_change = partial(come, Position.BEFORE), partial(come, Position.AFTER)
+
+    def is_over(self) -> bool:
+        return self._stopped() or self._cluster.now() > self.longest
+
+    def result(
+        self,
+        program: Program,
+        books: Practice,
+        code: int | None,
+        output: str,
+        noted: Mapping[str, Mapping[Called, float]],
+    ) -> Ran:
+        """Mend what the faults left, and judge. ``noted``: what the lab refused."""
+        asked, hits, first = self._changes, self._hits, self._effects.first
+        mend(self._cluster, asked.times, hits)
+        judged = books.end(finished=not hits or code == 0)
+        changes = tuple(program.for_people(program.placed(one)) for one in asked.asked if one.number)
+        calls = {call: program.for_people(program.placed(Asked(0.0, "", "", 0, *call))) for call in asked.calls}
         missing = [program.placed(Asked(at, what, "", 0, *by)) for what in noted for by, at in noted[what].items()]
         refused, misled = [], math.inf
         for one in missing:
-            found = judged_refusal(one, program.texts[one.file].splitlines(), shell=name == "bash")
-            ended = bool(code) and (not hits or one.typed == server.call[0])  # by it, as with set -e
+            found = judged_refusal(one, program.texts[one.file].splitlines(), shell=program.command[0] == "bash")
+            ended = bool(code) and (not hits or one.typed == asked.call[0])  # by it, as with set -e
             where = program.for_people(one)
             refused.append(replace(found, decides=found.decides or ended, line=where.line, file=where.file))
             misled = min(misled, one.at) if refused[-1].decides else misled
-        if program.anew or any(places(one.typed.split() or [""]) for one in changes):
-            leaderless = tuple(map(str, DATABASES))  # who builds them anew from a copy has to stop them
+        anew = program.anew or any(places(one.typed.split() or [""]) for one in changes)  # that has to stop them
+        leaderless = tuple(str(database) for database in DATABASES if anew or first.leader(database) is None)
         return Ran(
-            *(code, lab.printed(), changes, judged, bool(hits), code is None and stopped(), effects.first, leaderless),
-            *(tuple(refused), misled, tuple(calls.values()), calls.get(server.call), tuple(effects.made)),
+            *(code, output, changes, judged, bool(hits), code is None and self._stopped(), first, leaderless),
+            *(tuple(refused), misled, tuple(calls.values()), calls.get(asked.call), tuple(self._effects.made)),
         )
+
+
+def _cluster(spec: ClusterSpec, seed: int | None, *, moved: bool) -> SimulatedExecutor:
+    cluster = executors.create("sim", spec, tape=Tape(seed=seed))
+    assert isinstance(cluster, SimulatedExecutor), "it is of the backend sim"
+    prepare(cluster, AGE)
+    if moved:
+        move(cluster)
+    go_wrong(cluster, spec)
+    return cluster
 
 
 @dataclass(frozen=True, slots=True)
@@ -309,16 +410,13 @@ def stage(
     moved: bool = False,
 ) -> Iterator[Stage]:
     """``timed`` makes the clock; ``moved``: another member than the first of NODE_IPS leads."""
-    cluster = executors.create("sim", spec, tape=Tape(seed=seed))
-    assert isinstance(cluster, SimulatedExecutor), "it is of the backend sim"
+    from harness.lab_api.server import ApiServer
+
+    cluster = _cluster(spec, seed, moved=moved)
     run_directories.sweep()
     folder = run_directories.make_run_directory()
     try:
         (folder / "inventory").write_text(inventory(spec), encoding="utf-8")
-        prepare(cluster, AGE)
-        if moved:
-            move(cluster)
-        go_wrong(cluster, spec)
         times = timed(cluster)
         with closing(cluster), closing(ApiServer(cluster, times=times)) as server:
             server.write_kubeconfig(folder / KUBECONFIG, port=sandbox.API)
@@ -349,27 +447,6 @@ def _follow(lab: Stage, program: Program, over: Callable[[], bool]) -> int | Non
                 time.sleep(0.02)
         lab.boxes.clear()
     return code
-
-
-def _watch(lab: Stage, hits: Sequence[PlannedFault], last: int) -> Effects:
-    """Let the faults come at their changes, and end the program after the change ``last``. Without faults, note what
-    each change does."""
-    effects = Effects(lab.cluster)
-
-    def come(position: Position, asked: Asked) -> None:
-        for hit in hits:
-            if (hit.step, hit.position) == (asked.number, position):
-                inject(lab.cluster, hit, 0.0)
-            elif (hit.step, hit.position, position) == (asked.number, Position.DURING, Position.AFTER):
-                inject(lab.cluster, hit, MOMENT)
-        if not hits:
-            (effects.before if position is Position.BEFORE else effects.after)(asked)
-        for box in lab.boxes if (asked.number, position) == (last, Position.AFTER) else ():
-            box.process.kill()
-
-    lab.server.before_change = partial(come, Position.BEFORE)
-    lab.server.after_change = partial(come, Position.AFTER)
-    return effects
 
 
 def inject(cluster: SimulatedExecutor, hit: PlannedFault, wait: float) -> None:

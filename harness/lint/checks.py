@@ -11,7 +11,7 @@ from harness.cluster.forecast import Forecast
 from harness.cluster.placement import is_reserved
 from harness.lint.base import REPAIR, Found, Looked
 from harness.procedures import lookup
-from harness.runbook.untried import UNPLACED
+from harness.runbook.commands import UNPLACED
 
 NOTICED = 60.0
 """Seconds after which Kubernetes has noticed that a kicked pod is not Ready: 45 s of probes, and some slack."""

@@ -10,7 +10,7 @@ from harness.lint import checks
 from harness.lint.base import ERROR, MEMBERSHIP, NOTE, RECOVERY, REPAIR, TEXTS, WARNING, Finding, Looked, Rule, rule
 from harness.lint.plan_rules import PLAN_RULES
 from harness.runbook import Runbook, Written, as_it_is
-from harness.runbook.untried import UNPLACED
+from harness.runbook.commands import UNPLACED
 from harness.steps import Scale, SetEnv, UpgradeChart
 
 RULES: tuple[Rule, ...] = (

@@ -65,6 +65,8 @@ def _one(found: GateResult, *, details: bool) -> Iterator[str]:
         yield f"before: {figures_line(found.base_figures)} ({found.base})"
     if found.only_read:
         yield not_run(found)
+    if found.way:
+        yield f"how: {clean(found.way)}"
     yield f"tried: {found.runs} runs on {len(found.shapes)} clusters{f'; {found.partial}' if found.partial else ''}"
     if not details:
         return
@@ -198,6 +200,7 @@ def _data(found: GateResult) -> dict[str, Any]:
         "verb": found.subject.verb,
         "planDigest": found.digest,
         "verdict": found.verdict,
+        "way": found.way or None,
         "notRun": found.only_read or None,
         "refused": [asdict(one) for one in found.refused],
         "reasons": list(found.reasons),

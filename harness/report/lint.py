@@ -21,9 +21,8 @@ def lines(books: Sequence[Runbook], found: Sequence[Finding]) -> list[str]:
         about = f"{book.verb} {book.node.name}" + (f" by {book.newcomer.name}" if book.newcomer else "")
         how = f"{about}: {len(book.steps)} steps, {sum(not one.fails for one in book.unclear)} lines not understood"
         how += f", {len(book.untried)} can't be tried" if book.untried else ""
-        if book.changes:
-            how = f"run in a sandbox, as not all of it can be read: {book.changes} changes"
-        out.append(f"{book.name}:{book.line}: {how}")
+        how = f"{book.changes} changes" if book.changes else how
+        out.append(f"{book.name}:{book.line}: {how}" + (f"; {clean(book.way)}" if book.exported is None else ""))
     for one in found:
         out.append(f"{one.file}:{one.line}: {one.level}: {one.rule}: {clean(one.seen)}")
         out.append(f"    why: {one.why} ({one.fact})")
@@ -39,7 +38,7 @@ def as_data(books: Sequence[Runbook], found: Sequence[Finding]) -> dict[str, Any
         "kind": "Lint",
         "procedures": [
             {"file": b.name, "line": b.line, "verb": b.verb, "node": b.node.name, "steps": len(b.steps)}
-            | {"run": bool(b.changes)}
+            | {"run": bool(b.changes), "way": b.way if b.exported is None else None}
             for b in books
         ],
         "findings": [asdict(one) for one in found],

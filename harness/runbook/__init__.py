@@ -1,6 +1,6 @@
-"""Reads runbooks into steps: Markdown pages, pages copied from a browser, and shell scripts.
+"""Makes steps of runbooks, by playing them: Markdown pages, pages copied from a browser, and shell scripts.
 
-``docs/runbooks.md`` says what is understood. Nothing is skipped silently: a line that is not understood is kept with
+``README.md`` says what is understood. Nothing is skipped silently: a line that is not understood is kept with
 what was expected, and a procedure with such a line can't be run.
 """
 
@@ -9,23 +9,23 @@ from __future__ import annotations
 import re
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
-from itertools import pairwise
+from functools import lru_cache
+from itertools import pairwise, zip_longest
 from pathlib import Path
 
-from harness.cluster import ClusterView, Node
-from harness.cluster.addresses import is_ip, split_list
+from harness.cluster import DATABASES, ClusterView, Node
+from harness.cluster.addresses import host_of, is_ip, mentioned, split_list
+from harness.cluster.spec import ClusterSpec, ServerId, installed
 from harness.errors import BadInput
 from harness.procedures import lookup
 from harness.procedures.plan import Plan
 from harness.runbook import clusters, markdown_page, markup, plan_export, source_file
 from harness.runbook.binding import Binding, Example, is_placeholder
 from harness.runbook.clusters import WrittenFor
-from harness.runbook.commands import LOOKS, Call
+from harness.runbook.commands import LOOKS, Call, Found, Unclear, Untried
 from harness.runbook.sections import Section, sections
-from harness.runbook.shell_interpreter import Found, Unclear
-from harness.runbook.shell_pieces import calls
+from harness.runbook.source_file import Heading, Typed
 from harness.runbook.to_steps import bind, target
-from harness.runbook.untried import Untried
 from harness.runbook.wrappers import script_in
 from harness.shell import tools
 from harness.steps import Kick, ShowStatus, Step
@@ -47,6 +47,11 @@ __all__ = [
 
 AIMLESS = "nothing tells what it is for"
 """Why a file without a kick, a label or a restart is refused: only a run can tell what it does."""
+MOST_OTHERS = 20
+"""Nodes beside the members that the lab of a play has."""
+_USUAL = ClusterSpec(spares=1)
+_OPEN = re.compile(r"<(?!POD@)[^<>]*>")
+"""A placeholder that the file itself has."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -80,7 +85,10 @@ class Runbook:
     newcomer: Node | None = None
     """The node that a replacement brings in; ``node`` leaves."""
     changes: int = 0
-    """How many changes a program made, if it was run and not read."""
+    """How many changes a program made, if only a run has judged it."""
+    fits: bool = False
+    """Whether it can be run on this cluster as it stands."""
+    way: str = "played"
 
     @property
     def ends(self) -> int:
@@ -136,7 +144,7 @@ def read(
         plan, lines, unclear = saved
         written = tuple(Written(step, *at) for step, at in zip(plan.steps, lines, strict=True))
         return (Runbook(name, plan.verb, 1, lookup.node(view, plan.target.node), written, tuple(unclear), plan),)
-    found = _calls(text, name)
+    found, homes, looks = _survey(text, name, verb)
     commands = [part for part in found if isinstance(part, Call)]
     unclear = [part for part in found if isinstance(part, Unclear)]
     typed = [*(one.text for one in commands), *(one.text for one in unclear)]
@@ -153,12 +161,29 @@ def read(
     procedures = sections(found, view.label[0], verb)
     if not procedures:
         raise _aimless(name, commands, unclear)
-    example = Example.of(commands, _plain(text, name), name)
-    usual = clusters.installation(commands)
     books = []
-    for number, section in enumerate(procedures):
-        home = clusters.cluster(section, example, usual, text, first=not number) if lab else None
-        books.append(_book(name, section, example, view, node, home))
+    for section, home in zip_longest(procedures, homes[: len(procedures)]):
+        example = Example.of(commands, _plain(text, name), name)
+        own = target(section, example.ids)[0]
+        about = _about(name, section, own, view, node or (_alike(own, section, view) if lab else ""))
+        named = {*mentioned(re.sub(r"[^\w.:]", " ", text))} & {*(home.spec.addresses() if home else ())}
+        there = {(one.name, one.address) for one in view.nodes}
+        fits = named <= {at for _, at in there} and there >= example.nodes.items() and own in ("", about.name)
+        fits &= not (lab and named) or len(view.labelled()) == home.spec.members  # else the file is an example
+        played = section
+        if looks:  # what it types depends on the cluster's answers
+            spec, at = (
+                (like(view, f"{text} {about.name}"), about.name) if fits or home is None else (home.spec, home.node)
+            )
+            heard = _heard(text, name, spec, at, dry=bool(procedures[1:]))[0]
+            played = next((one for one in sections(heard, view.label[0], verb) if one.verb == section.verb), section)
+            example = Example.of(played.calls, _plain(text, name), name)
+            example = example if fits else example.filled(spec)
+        kicked = target(played, example.ids)[1]
+        kicked = about.address if looks and fits and kicked and kicked not in text else kicked  # looked up here
+        book = _book(name, replace(played, line=section.line), example, view, about, kicked, home if lab else None)
+        is_whole = not source_file.is_shell(text, name) or not any(_OPEN.search(str(one.parts)) for one in played.calls)
+        books.append(replace(book, fits=fits and is_whole and not procedures[1:]))
     wrong = source_file.wrong_for_bash(data, text, name)
     return tuple(replace(book, wrong_for_bash=wrong) for book in books)
 
@@ -171,7 +196,7 @@ def outline(data: bytes, name: str, label: str, verb: str = "") -> list[tuple[st
     text = source_file.decode(data, name)
     if plan_export.read(text, None) is not None:
         return []
-    return [(section.verb, section.line) for section in sections(_calls(text, name), label, verb)]
+    return [(section.verb, section.line) for section in sections(_survey(text, name, verb)[0], label, verb)]
 
 
 def written_for(data: bytes, name: str, verb: str = "") -> list[WrittenFor]:
@@ -181,15 +206,7 @@ def written_for(data: bytes, name: str, verb: str = "") -> list[WrittenFor]:
     Raises :class:`BadInput` for what is no text.
     """
     text = source_file.decode(data, name)
-    if plan_export.read(text, None) is not None:
-        return []
-    found = _calls(text, name)
-    commands = [part for part in found if isinstance(part, Call)]
-    usual, example = clusters.installation(commands), Example.of(commands, _plain(text, name), name)
-    return [
-        clusters.cluster(section, example, usual, text, first=not number)
-        for number, section in enumerate(sections(found, usual.label[0], verb))
-    ]
+    return [] if plan_export.read(text, None) is not None else [*_survey(text, name, verb)[1]]
 
 
 def only(data: bytes, name: str, verb: str) -> bytes:
@@ -201,7 +218,36 @@ def only(data: bytes, name: str, verb: str) -> bytes:
     raise BadInput(f"{name} has no procedure to {verb} a node", todo="leave --verb out")
 
 
-def _calls(text: str, name: str) -> list[Found]:
+def calls(parts: Sequence[Typed | Heading], shell: bool) -> list[Found]:
+    """What these parts of a file type on the usual cluster, with their headings, and what is not understood."""
+    from harness.runbook.listener import Text, listen
+
+    whole = "\n".join(part.text for part in parts)
+    return listen(Text("runbook", whole, parts, {}, not shell), _USUAL, _USUAL.node_names()[2], dry=True)[0]
+
+
+def like(view: ClusterView, text: str) -> ClusterSpec:
+    """A healthy cluster with the names, addresses and ids of ``view``: its members, and other nodes, first those that
+    ``text`` names."""
+    listed = split_list(lookup.central(view).env.get("NODE_IPS", ""))
+    members = [node for address in listed if (node := view.node_at(address))] or [*view.labelled()]
+    words = {*re.findall(r"[\w.-]+", text)}
+    others = sorted(
+        (one for one in view.nodes if one not in members), key=lambda one: not words & {one.name, one.address}
+    )
+    nodes = [*members, *others[:MOST_OTHERS]]
+    servers = [(db, one) for db in DATABASES for _, status in view.statuses(db) for one in status.servers]
+    ids = dict.fromkeys(ServerId(database, host_of(one.address), one.sid4) for database, one in servers)
+    spec = ClusterSpec(len(members), len(nodes) - len(members), nodes=tuple((one.name, one.address) for one in nodes))
+    return installed(replace(spec, ids=tuple(ids)), view)
+
+
+@lru_cache(maxsize=64)
+def _heard(
+    text: str, name: str, spec: ClusterSpec, node: str, *, dry: bool, down: bool = True
+) -> tuple[list[Found], bool]:
+    from harness.runbook.listener import Text, listen  # loads the simulator
+
     if plan_export.is_script(text):
         seen = f"{name} is a script that `ovnswap plan` wrote, to be pasted step by step"
         raise BadInput(seen, todo="the same plan is read as Markdown or JSON: ovnswap plan ... -f plan.md")
@@ -209,7 +255,37 @@ def _calls(text: str, name: str) -> list[Found]:
     text, shell = script or text, bool(script) or source_file.is_shell(text, name)
     if name.endswith((".yml", ".yaml")):
         text = re.sub(r"(?m)^\s*#.*$", "", text)  # on a page it may be a prompt
-    return calls([source_file.Typed(1, text)] if shell else markdown_page.parts(text), shell)
+    if not script and source_file.command_of(Path(name), text)[:1] in (["python3"], ["make"]):
+        return [], False
+    beside = source_file.called(Path(name), text)[1] if shell and Path(name).is_file() else {}
+    parts = [Typed(1, source_file.moved(text, beside))] if shell else markdown_page.parts(text)
+    beside = {one: source_file.moved(content, beside) for one, content in beside.items()}
+    return listen(Text(name, text, parts, beside, not shell), spec, node, dry=dry, down=down)
+
+
+@lru_cache(maxsize=16)
+def _survey(text: str, name: str, verb: str) -> tuple[list[Found], list[WrittenFor], bool]:
+    """What a file types, the cluster of each of its procedures, and whether it uses the cluster's answers. Then it is
+    played again, on the cluster that it has named so far."""
+    spec, node = _USUAL, _USUAL.node_names()[2]
+    for _ in range(3):
+        heard, looks = _heard(text, name, spec, node, dry=True, down=False)
+        ours = "|".join(re.escape(one) for one in (*spec.node_names(), *spec.addresses()) if one not in text) or "$^"
+        lab = re.compile(rf"(?<![\w.-])(?:{ours})(?![\w.-])")  # the file does not say these
+        found = [
+            replace(one, parts={key: "<node>" if lab.search(part) else part for key, part in one.parts.items()})
+            if isinstance(one, Call)
+            else one
+            for one in heard
+        ]
+        commands = [part for part in found if isinstance(part, Call)]
+        usual, example = clusters.installation(commands), Example.of(commands, _plain(text, name), name)
+        procedures = enumerate(sections(found, usual.label[0], verb))
+        homes = [clusters.cluster(section, example, usual, text, first=not number) for number, section in procedures]
+        if not (looks and homes) or (homes[0].spec, homes[0].node) == (spec, node):
+            break
+        spec, node = homes[0].spec, homes[0].node
+    return found, homes, looks
 
 
 def _plain(text: str, name: str) -> str:
@@ -266,11 +342,13 @@ def _aimless(name: str, commands: Sequence[Call], unclear: Sequence[Unclear]) ->
     return BadInput(seen, why=AIMLESS, todo=todo)
 
 
-def _book(name: str, section: Section, told: Example, view: ClusterView, node: str, home: WrittenFor | None) -> Runbook:
-    """``told``: what the file says of its cluster; ``home``: that cluster, where ``view`` is of a lab."""
+def _book(
+    name: str, section: Section, told: Example, view: ClusterView, about: Node, kicked: str, home: WrittenFor | None
+) -> Runbook:
+    """``told``: what the file says of its cluster; ``kicked``: the address that leaves there; ``home``: that
+    cluster, where ``view`` is of a lab."""
     example = told.filled(home.spec) if home is not None and home.spec.nodes else told
-    own, kicked = target(section, example.ids)
-    about = _about(name, section, own, view, node or ("" if home is None else _alike(own, section, view)))
+    own = target(section, example.ids)[0]
     address = example.nodes.get(own) or kicked
     if not address and own == about.name:
         address = about.address

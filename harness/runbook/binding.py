@@ -22,7 +22,7 @@ _POD = re.compile(
 )
 SERVER = re.compile(r"([0-9a-f]{4}) \([0-9a-f]{4} at (\S+?:\[?[0-9a-f.:]+\]?:(\d{1,5}))\)")
 _PLACEHOLDER = re.compile(r"<[^<>]*>")
-_NEW = re.compile(r"<[^<>]*(?:new|新)[^<>]*>", re.IGNORECASE)
+NEW = re.compile(r"<[^<>]*(?:new|新)[^<>]*>", re.IGNORECASE)
 """A placeholder for the node that a replacement brings in, or for its address."""
 _OF = re.compile(r"<\w+@([^<>]+)>")
 """What a script has looked up about another node."""
@@ -114,7 +114,7 @@ class Binding:
         """The name of a node, which may be meant by its address."""
         if other := _OF.fullmatch(text):
             text = other[1]
-        if self.newcomer is not None and (text == self.new or _NEW.fullmatch(text)):
+        if self.newcomer is not None and (text == self.new or NEW.fullmatch(text)):
             return self.newcomer.name
         if is_placeholder(text) or text in (self.own, self.node.name):
             return self.node.name
@@ -147,7 +147,7 @@ class Binding:
             assert node is not None, "name() gives nodes of the cluster"
             return node.address
         host = host_of(text)
-        if self.newcomer is not None and (_NEW.fullmatch(text) or host == self.example.nodes.get(self.new)):
+        if self.newcomer is not None and (NEW.fullmatch(text) or host == self.example.nodes.get(self.new)):
             return self.newcomer.address
         if is_placeholder(text) or (self.own_address and host == self.own_address):
             return self.node.address

@@ -8,10 +8,23 @@ from __future__ import annotations
 import re
 from dataclasses import dataclass
 
-from harness.runbook.untried import GOOD, untried
-from harness.runbook.written_files import RUNTIME, places
+from harness.cluster import DATABASES
+from harness.runbook.source_file import Heading
+from harness.shell import tools
 from harness.shell.options import bare, plain, with_namespace
 
+NAMES = tuple(name for database in DATABASES for name in (database.file, database.header))
+"""What counts of the files in the databases' directory."""
+RUNTIME = r"(?:(?:/var)?/run/(?:ovn|openvswitch)|/etc/(?:origin/)?openvswitch|/var/lib/openvswitch)(?:/\S*)?"
+"""What running servers and agents need beside the databases."""
+UNPLACED = "on which machine it is typed is not said, and a member that stays would lose its databases"
+GOOD = "whether the file that takes its place is good can't be told"
+NO_STEP = "no rule knows what it does to the members: only a run shows that"
+_KNOWN = re.compile(
+    r"kubectl (?:ko (?:[ns]b restore|reload|\w+ctl)|apply|create|replace|edit|run|debug|patch|set|annotate|rollout undo"
+    r"|label (?!no)|delete|scale|cp|exec \S+ -- (?!.*cluster/))|(?!kubectl|ssh|sleep|(?:ba)?sh|\S*/|.*cluster/)"
+)
+"""Commands that are no steps, and no mistakes either, if their program is one that runbooks call."""
 _PLACEHOLDER = re.compile(r"<[^<>]*>")
 _NODE = r"(?P<node>(?!-)\S+)"
 _DB = r"(?P<db>nb|sb)"
@@ -42,7 +55,7 @@ FORMS: tuple[Form, ...] = (
     Form(
         "status",
         f"kubectl exec -n kube-system <POD> -- {_CONTROL} cluster/status OVN_Northbound",
-        rf"kubectl exec \S+ -- {_IN_POD.format('status')}",
+        rf"kubectl exec (?P<pod>\S+) -- {_IN_POD.format('status')}",
     ),
     Form("kick", "kubectl ko sb kick <ID>", rf"kubectl ko {_DB} kick (?P<id>\S+)"),
     Form(
@@ -130,22 +143,6 @@ UNTRIED = "untried"
 """The verb of a command whose effect is known and can't be tried."""
 LOOKS = ("list", "status")
 """Verbs that only show something."""
-AGAIN = ("rollout", "unready", "label", "unlabel", "scale", "env", "pause", "resume", "backup")
-"""Verbs that mean the same when they are typed again until they work. A kick does not."""
-
-
-def deleted(shown: list[str], behind: list[list[str]]) -> list[str] | None:
-    """``kubectl get pod -l app=ovs -o name | xargs kubectl delete`` as one command; None for other pipes to xargs."""
-    words, namespace = with_namespace(shown)
-    given = re.fullmatch(
-        r"kubectl get (?:pods?|po) (?:-l ?|--selector[= ])(app=[a-z0-9-]+) (?:-o ?name)", " ".join(words)
-    )
-    then = [word for word in plain(behind[-1][1:]) if word != "-r"]
-    if given is None or len(behind) > 1 or then not in (["kubectl", "delete"], ["kubectl", "delete", "pod"]):
-        return None
-    return ["kubectl", "delete", "pod", "-l", given[1], *(["-n", namespace] if namespace else [])]
-
-
 _LONGEST_MENTION = 16
 """Words of a command in a sentence."""
 _CHANGES = tuple(
@@ -186,6 +183,36 @@ class Call:
         return (shows or (names and not _GENERIC.search(self["pod"]))) and "ovn" not in self.text
 
 
+@dataclass(frozen=True, slots=True)
+class Unclear:
+    """A line that is not understood, and what was expected in its place."""
+
+    line: int
+    text: str
+    expected: str
+    fails: str = ""
+    """Why the command is refused, or does harm, when it is typed there: it is understood, and wrong."""
+
+
+@dataclass(frozen=True, slots=True)
+class Untried:
+    """A command that no step stands for; ``why`` says what is not known about it."""
+
+    line: int
+    text: str
+    why: str
+
+
+Found = Call | Heading | Unclear
+
+
+def places(words: list[str]) -> bool:
+    """Whether a command, wherever it is run, puts a database's file or directory in its place."""
+    parent, _, name = words[-1].rstrip("/").rpartition("/")
+    moves = "mv" in words[:-2] or "cp" in words[:-2]
+    return moves and (name in NAMES or (name == "ovn" and parent not in ("", "/root", "/tmp")))
+
+
 def understood(words: list[str], line: int, text: str, prose: str = "") -> Call | str:
     """The call that one command is, or why it is not understood: what was expected. ``text``: as it is written."""
     if places(words):
@@ -196,8 +223,9 @@ def understood(words: list[str], line: int, text: str, prose: str = "") -> Call 
         if found:
             parts = {name: value for name, value in found.groupdict().items() if value is not None}
             return Call(form.verb, line, text, parts, namespace, prose)
-    why = untried(" ".join(said))
-    return Call(UNTRIED, line, text, {"why": why}, namespace, prose) if why else _expected(said)
+    is_known = tools.begins(" ".join(said)) or said[0] in ("ip", "iptables", "tar", "gzip", "tee", "chmod", "ovnswap")
+    known = is_known and _KNOWN.match(" ".join(said))
+    return Call(UNTRIED, line, text, {"why": NO_STEP}, namespace, prose) if known else _expected(said)
 
 
 def spoken(text: str) -> str:

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import re
 
-from harness.runbook.places import EVERY, OWN
-
+EVERY, OWN = "<every-member>", "<node>"
+"""Instead of a node: all members' nodes, and the one that the procedure is about."""
 _LONGEST = 600
 """Characters right above a command that are looked at."""
 _WHEN = r"\b(?:until|once|when|while|wait|after|before|as (?:soon|long) as|unless)\b|等待|直到"

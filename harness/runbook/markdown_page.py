@@ -13,8 +13,7 @@ from itertools import takewhile
 
 from harness.runbook import loose, machines, markup, playbook
 from harness.runbook.output import Output
-from harness.runbook.shell_interpreter import whole
-from harness.runbook.source_file import Heading, Typed
+from harness.runbook.source_file import Heading, Typed, whole
 from harness.shell import tools
 from harness.shell.prompts import prompted
 

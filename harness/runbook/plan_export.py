@@ -18,7 +18,7 @@ from typing import Any
 
 from harness.cluster import ClusterView
 from harness.procedures.plan import Plan, Target
-from harness.runbook.shell_interpreter import Unclear
+from harness.runbook.commands import Unclear
 from harness.steps import Step, from_dict
 
 PLAN = re.compile(r"<!-- ovnswap plan (\{.*\}) -->")

@@ -13,7 +13,7 @@ from dataclasses import dataclass, field, replace
 from itertools import count
 from typing import TYPE_CHECKING, Any
 
-from harness.runbook.places import EVERY
+from harness.runbook.machines import EVERY
 from harness.runbook.source_file import Typed
 from harness.shell import tools
 
@@ -294,6 +294,6 @@ def _repeated(text: str, item: _Map) -> str:
     given = (
         " ".join(shlex.quote(one) for one in words)
         if isinstance(words, list) and all(isinstance(one, str) for one in words)
-        else "$LIST"
+        else "$(ansible-lists-it)"
     )
     return f"for item in {given}; do {re.sub(r'[{][{] *item[^{}]*[}][}]', '$item', text)}; done"

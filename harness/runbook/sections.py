@@ -9,10 +9,8 @@ from dataclasses import dataclass
 from itertools import pairwise
 
 from harness.cluster import CENTRAL
-from harness.runbook.commands import Call
-from harness.runbook.shell_interpreter import Found, Unclear
+from harness.runbook.commands import GOOD, Call, Found, Unclear
 from harness.runbook.source_file import Heading
-from harness.runbook.untried import GOOD
 
 
 @dataclass(frozen=True, slots=True)

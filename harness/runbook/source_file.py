@@ -2,18 +2,29 @@
 
 from __future__ import annotations
 
+import os
+import re
 from codecs import BOM_UTF8, BOM_UTF16_BE, BOM_UTF16_LE
+from collections.abc import Iterable
 from dataclasses import dataclass, field
 from pathlib import Path
 
 from harness.errors import BadInput
 from harness.runbook.wrappers import script_in
+from harness.shell import grammar
 from harness.util.text_encoding import decoded
 
 LONGEST = 1024 * 1024
 """Bytes of a runbook: the page has ten thousand, so whoever names something bigger has named the wrong file."""
 LONGEST_LINE = 8192
 """Bytes of a line: an exported step has some hundred."""
+LARGEST, MOST = 200_000, 200
+"""Bytes of a called file that is read, and how many are."""
+INVENTORY = re.compile(r"(?:inventory|hosts)(?:\.\w+)?")
+OPEN, CLOSE, _BLANK = "\ue000", "\ue001", "\ue002"
+"""In place of the brackets of a placeholder, and of its blanks."""
+_PLACEHOLDER = re.compile(r"(?<!<)<([^\s<>()&|;$`'\"=][^<>()&|;\n]*)(?<!\s)>")
+_TEMPLATE = re.compile(r"\{\{-? *[.(\[]*([\w.]+)(?:[ |\[][^{}\n]*)?\}\}")
 
 
 @dataclass(slots=True)
@@ -39,6 +50,23 @@ class Typed:
 class Heading:
     line: int
     text: str
+
+
+def hidden(text: str) -> str:
+    """``text`` with every ``<placeholder>`` as one word: for a shell its brackets would name files. A template's
+    ``{{ name }}`` is one, too."""
+    text = _TEMPLATE.sub(lambda found: f"<{found[1]}>", text)
+    return _PLACEHOLDER.sub(lambda found: OPEN + found[1].replace(" ", _BLANK) + CLOSE, text)
+
+
+def shown(text: str) -> str:
+    """``text`` with placeholders as they were written."""
+    return text.replace(OPEN, "<").replace(CLOSE, ">").replace(_BLANK, " ")
+
+
+def whole(text: str) -> bool:
+    """Whether ``text`` is all of a command: nothing in it still has to be closed."""
+    return not text.endswith("\\") and not grammar.parse(hidden(text)).root_node.has_error
 
 
 def decode(data: bytes, name: str) -> str:
@@ -102,3 +130,40 @@ def command_of(path: Path, content: str) -> list[str]:
         return ["make", f"--file=/script/{path.name}"]  # its first target
     known = {".sh": "bash", ".bash": "bash", ".py": "python3", ".yml": "ansible-playbook", ".yaml": "ansible-playbook"}
     return [known[path.suffix], f"/script/{path.name}"] if path.suffix in known else []
+
+
+def called(path: Path, content: str) -> tuple[dict[str, Path], dict[str, str]]:
+    """(paths, texts of the files) below the directory of ``path`` that ``content`` names, or that such a file names: a
+    library, manifests, a role. A playbook has its variables and its inventory too. Hidden files are left out."""
+    root = path.resolve().parent
+    root = root.parents[1] if root.parts[-2:] == (".github", "workflows") else root
+    there = {one.name for one in root.iterdir() if not one.name.startswith(".")} - {path.name}
+    if command_of(path, read(path))[:1] == ["ansible-playbook"]:
+        content += " ".join([" group_vars host_vars", *filter(INVENTORY.fullmatch, sorted(there))])
+    shown, texts, unread = dict[str, Path](), dict[str, str](), [content]
+    while unread:
+        for word in dict.fromkeys(re.findall(r"\w[\w./-]*", unread.pop())):
+            parts = Path(word).parts
+            names = ["/".join(parts[at:]) for at, part in enumerate(parts) if part in there and part != "roles"]
+            for name in names + [f"roles/{word.removeprefix('roles/')}"] * ("roles" in there):
+                one = (root / name).resolve()
+                if name in shown or root not in one.parents or not os.access(one, os.R_OK) or "/." in f"/{name}":
+                    continue
+                shown[name] = one
+                of_ansible = name.startswith(("roles/", "group_vars", "host_vars", "inventory"))
+                for file in sorted(one.rglob("*.y*ml" if of_ansible else "[!.]*.sh")) if one.is_dir() else [one]:
+                    inside = root in file.resolve().parents and file.is_file() and os.access(file, os.R_OK)
+                    if inside and file.stat().st_size < LARGEST and len(texts) < MOST:
+                        unread.append(texts.setdefault(str(name / file.relative_to(one)), read(file)))
+    return shown, texts
+
+
+def moved(text: str, names: Iterable[str]) -> str:
+    """``text`` with the paths of the files beside it, such as /opt/ovn/restart.sh, as they are where it runs."""
+    known = "|".join(map(re.escape, names)) or r"\0"
+    places = r"(?<![\w./})\"-])/(?:opt|srv|root|home|usr/local|etc)(?:/[\w.-]+)*?"
+    return re.sub(rf"{places}/({known})(?![\w.-])", r"/script/\1", text)
+
+
+def read(path: Path) -> str:
+    return path.read_bytes().decode(errors="replace")  # with its carriage returns, which bash takes for words

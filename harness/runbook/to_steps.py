@@ -9,13 +9,11 @@ from dataclasses import replace
 from harness import steps as made
 from harness.cluster import CENTRAL, Database
 from harness.cluster.addresses import host_of, is_ip, split_list
-from harness.procedures import lookup
+from harness.console.prompt import INSIDE
 from harness.runbook.binding import SERVER, Binding, Unbound, is_placeholder
-from harness.runbook.commands import UNTRIED, Call
-from harness.runbook.places import EVERY, INSIDE
+from harness.runbook.commands import GOOD, UNPLACED, UNTRIED, Call, Unclear, Untried
+from harness.runbook.machines import EVERY
 from harness.runbook.sections import Section
-from harness.runbook.shell_interpreter import BEFORE, Unclear
-from harness.runbook.untried import GOOD, UNPLACED, Untried
 from harness.steps import Step
 
 _EVERY_MEMBER = re.compile(
@@ -215,8 +213,6 @@ class _Reader:
         """Replicas: as many as the list has addresses here, if that is what the runbook says there."""
         lists = [call["value"] for call in self._section.calls if call.verb == "env" and call["name"] == CENTRAL]
         joins = self._section.verb == "add"
-        if text == BEFORE:
-            return lookup.central(self._binding.view).replicas
         ours = len(self._binding.addresses(lists[0], joins)) if lists else None
         if is_placeholder(text):
             if ours is None:
@@ -243,7 +239,7 @@ def target(section: Section, ids: dict[tuple[Database, str], str]) -> tuple[str,
 
 def _kicked(calls: Sequence[Call], ids: dict[tuple[Database, str], str]) -> Iterator[str]:
     for call in calls:
-        if call.verb == "gone" and is_ip(host_of(call["id"])):
+        if call.verb in ("gone", "answers") and is_ip(host_of(call["id"])):
             yield host_of(call["id"])
         elif call.verb == "kick":
             known = ids.get((Database(call["db"]), call["id"][:4]))

@@ -32,7 +32,8 @@ def _parser() -> Parser:
 
 def parse(text: str) -> Tree:
     """``text`` as a tree. :func:`shown` and :func:`source` give its parts as they were written."""
-    script = re.sub(r"\$(?=\s)", _DOLLAR, text).encode()
+    text = re.sub(r"(?m)^<<(?=-? ?['\"]?\w)", ": <<", text)  # a here-document as a long comment
+    script = re.sub(r"\$(?=\s)", _DOLLAR, re.sub(r"\b(fi|done|esac)[ \t](?=[ \t]*\})", r"\1;", text)).encode()
     tree = _parser().parse(script)
     missing = sorted(_missing(tree.root_node, script), reverse=True)
     for at, signs in missing:

@@ -18,6 +18,7 @@ from harness.cluster.spec import ClusterSpec
 from harness.commands import as_is, programs
 from harness.commands.run_findings import never_ends
 from harness.console.requests import Asked
+from harness.errors import BadInput
 from harness.gate.gate import Settings
 from harness.gate.subject import Subject
 from harness.gate.verdict import GateResult, StageResult, figures
@@ -44,16 +45,17 @@ def write(folder: Path, name: str, text: str) -> str:
     return str(folder / name)
 
 
-def test_without_a_sandbox_it_reads_and_says_so(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_without_a_sandbox_it_plays_or_reads_and_says_so(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(sandbox, "unavailable", lambda: "bubblewrap is not installed")
-    path = write(tmp_path, "restart.sh", READABLE)
+    played = ovnswap("gate", write(tmp_path, "loop.sh", UNREADABLE.format("")), *FEW)
+    assert (played.exit_code, "how: played" in played.stdout) == (1, True), played.output
+    path = write(tmp_path, "restart.sh", f"{N} describe deploy/ovn-central\n{READABLE}")
     result = ovnswap("gate", path, *FEW, "-o", "github")
     assert result.exit_code == 0, result.output
-    assert f"read, not run: {path}: bubblewrap is not installed" in result.stdout
+    assert f"read, not run: {path}: can't be played (line 1: kubectl -n kube-system describe" in result.stdout
     assert result.stdout.startswith("::notice file=")
-    refused = ovnswap("gate", write(tmp_path, "loop.sh", UNREADABLE.format("")), *FEW)
-    assert refused.exit_code == 2
-    assert "loop.sh:3: none of its 1 commands is understood" in complaint(refused)
+    refused = ovnswap("gate", write(tmp_path, "hidden.sh", f"fence a 2>/dev/null || true\n{READABLE}"), *FEW)
+    assert (refused.exit_code, "there is no sandbox here" in complaint(refused)) == (2, True)
 
 
 class Pair(NamedTuple):
@@ -262,6 +264,17 @@ def test_a_refused_change_is_noted_wherever_it_stands(tmp_path: Path, seed: int)
     ran = scripts.run(Path(write(tmp_path, "a.sh", "\n".join([HEAD, *lines, ":"]))), ClusterSpec(members=3))
     noted = {one.line for one in ran.refused if one.changes}
     assert [line for number, line in enumerate(lines, 2) if number not in noted] == []
+
+
+@pytest.mark.sampled("refused in a play", 10)
+@pytest.mark.parametrize("at", range(len(REFUSED)), ids=REFUSED)
+def test_a_play_notes_a_refused_change_or_gives_up(tmp_path: Path, at: int) -> None:
+    text = "\n".join([HEAD, HIDDEN[at % len(HIDDEN)].replace("{}", REFUSED[at]), ":"])
+    try:
+        said = scripts.run(Path(write(tmp_path, "a.sh", text)), ClusterSpec(), way=scripts.PLAYED).refused
+    except BadInput as error:
+        said = str(error)
+    assert "can't be played (line 2: " in said if isinstance(said, str) else [one.line for one in said if one.changes]
 
 
 HIDING = {

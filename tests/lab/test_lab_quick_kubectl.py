@@ -68,7 +68,7 @@ def said(folder: Path, lines: Sequence[Line]) -> tuple[list[str], list[tuple[str
     """What the lines print in a script, without times; and what they change."""
     path = folder / "script.sh"
     path.write_text("".join(f"echo '=='\n{line.typed} 2>&1\necho \"code $?\"\n" for line in lines), encoding="utf-8")
-    ran = scripts.run(path, ClusterSpec(spares=1))
+    ran = scripts.run(path, ClusterSpec(spares=1), way=scripts.SANDBOX)
     assert ran.code == 0
     output = re.sub(r" {2,}", "  ", TIMES.sub("TIME", ran.output))
     return output.split("==\n"), [(one.what, one.by) for one in ran.changes]

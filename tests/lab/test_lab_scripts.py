@@ -53,7 +53,7 @@ def test_nothing_outside_changes_and_nothing_is_told(tmp_path: Path, monkeypatch
     echo it ran
     """
     try:
-        ran = scripts.run(script(tmp_path, text), ClusterSpec(members=1))
+        ran = scripts.run(script(tmp_path, text), ClusterSpec(members=1), way=scripts.SANDBOX)
         assert bystander.poll() is None
     finally:
         bystander.kill()
@@ -68,9 +68,9 @@ def test_nothing_outside_changes_and_nothing_is_told(tmp_path: Path, monkeypatch
 def test_without_a_sandbox_nothing_is_run(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(sandbox, "unavailable", lambda: "bubblewrap is not installed")
     ran = tmp_path / "ran"
-    with pytest.raises(BadInput, match="nothing is run without one"):
-        scripts.run(script(tmp_path, f"touch {ran}"), SPEC)
-    result = ovnswap("rehearse", str(script(tmp_path, f"touch {ran}")), "--as-is")
+    with pytest.raises(BadInput, match="there is no sandbox here"):
+        scripts.run(script(tmp_path, f"install /dev/null {ran}"), SPEC)
+    result = ovnswap("rehearse", str(script(tmp_path, f"install /dev/null {ran}")), "--as-is")
     assert (result.exit_code, "there is no sandbox here" in complaint(result)) == (2, True)
     assert not ran.exists()
 

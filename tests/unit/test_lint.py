@@ -251,7 +251,7 @@ ASKED = "kubectl exec $P -- ovs-appctl -t /run/ovn/ovn{}_db.ctl cluster/status O
         ("if ! kubectl ko {db} status; then exit 1; fi", False),
         ("until kubectl ko {db} status | grep -w ok; do sleep 1; done", False),
         ("kubectl ko {db} status | grep 'last msg' || exit 1", False),
-        ("kubectl ko {db} status | grep -E 'last msg [0-9]{{5,}} ms' && exit 1", False),  # OVS before 2.15 has none
+        ("kubectl ko {db} status | grep -E 'last msg [0-9]{{5,}} ms' && exit 1", True),
         ("kubectl ko {db} status | grep -c 'last msg .... ms' | grep -qx 2 || exit 1", True),
         ("until kubectl ko {db} status | grep -cE 'last msg .{{1,4}} ms' | grep -qx 2; do sleep 5; done", True),
         (f"{PODS} {ASKED} | grep -q 'Status: cluster member' || exit 1; done", True),

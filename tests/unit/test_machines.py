@@ -8,8 +8,7 @@ import pytest
 
 from harness import executors, runbook
 from harness.lint import lint
-from harness.runbook.machines import named
-from harness.runbook.places import EVERY, OWN
+from harness.runbook.machines import EVERY, OWN, named
 
 OUT = """\
 # Take net7 out

@@ -8,10 +8,8 @@ import pytest
 
 from harness import executors, runbook, steps
 from harness.lint import lint
-from harness.runbook import markdown_page
-from harness.runbook.commands import Call
-from harness.runbook.shell_interpreter import Unclear
-from harness.runbook.shell_pieces import calls
+from harness.runbook import calls, markdown_page
+from harness.runbook.commands import Call, Unclear
 
 OUT = """\
 ---

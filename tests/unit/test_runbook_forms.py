@@ -4,10 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from harness.runbook import markdown_page
-from harness.runbook.commands import Call
-from harness.runbook.shell_interpreter import Unclear
-from harness.runbook.shell_pieces import calls
+from harness.runbook import calls, markdown_page
+from harness.runbook.commands import Call, Unclear
 
 KICK = "kubectl ko sb kick 7c1e"
 IN_POD = "ovs-appctl -t /run/ovn/ovnsb_db.ctl cluster/kick OVN_Southbound 7c1e"

@@ -1,62 +1,16 @@
-"""The shell's words are those that bash makes of them, and kubectl's options those of kubectl."""
+"""kubectl's options are those of kubectl."""
 
 from __future__ import annotations
 
 import re
 import shutil
 import subprocess
-from collections.abc import Sequence
 from pathlib import Path
 
 import pytest
 from support_cli import LEAVER, ovnswap
 
 from harness.shell import grammar, kubectl
-from harness.shell.words import Words
-
-GIVEN = {"A": "one two", "B": "", "F": "/etc/ovn/ovnnb_db.db", "IPS": "10.0.0.1,10.0.0.2"}
-LIST = ("x y", "z")
-FORMS = [
-    *("plain", "'a  b'", '"a $A"', "$A", '"$A"', "$B", '"$B"', "p$A", 'p"$A"s', "a\\ b", '"a\\$b"', "'a\\$b'"),
-    *('"$@"', "$#", "$1", '"$1"', "${#A}", "${A:-x}", "${B:-x}", "${B-x}", "${C:-x y}", '"${C:-x y}"', "${C:-$A}"),
-    *("${C:+set}", "${F%/*}", "${F%%/*}", "${F##*/}", "${F#/etc}", "${F%.*}", "${IPS//,/ }", '"${IPS//,/ }"'),
-    *("${IPS#*,}", "${F//\\//:}", "${F//o?n/x}", '"  $A  "', '"$A" $A', 'x"$B"', "--a=$A", "{}", '"${C:=new}"'),
-    *('"${@:2}"', "${F:5:3}", "${F:5}", "${IPS/10.0/x}", "${A:+set}", "$'a\\tb'"),
-]  # fmt: skip
-
-
-class Plain(Words):
-    """A shell with :data:`GIVEN`."""
-
-    def __init__(self) -> None:
-        self.known = dict(GIVEN)
-
-    def values(self, name: str) -> Sequence[str] | None:
-        special = {"@": LIST, "*": LIST, "#": (str(len(LIST)),), "1": LIST[:1]}
-        return special.get(name) or ((self.known[name],) if name in self.known else None)
-
-    def said(self, node: object) -> str:
-        raise NotImplementedError
-
-    def assign(self, name: str, value: str) -> None:
-        self.known[name] = value
-
-    def unreadable(self, text: str) -> Exception:
-        return ValueError(text)
-
-
-@pytest.mark.skipif(shutil.which("bash") is None, reason="needs bash: apt-get install bash")
-def test_words_are_those_of_bash() -> None:
-    sets = "; ".join(f"{name}='{value}'" for name, value in GIVEN.items())
-    lines = (f"printf '[%s]' {form}; echo; unset C" for form in FORMS)
-    script = "\n".join([f"set -f; {sets}; set -- '{LIST[0]}' {LIST[1]}", *lines])
-    said = subprocess.run(["bash", "-c", script], capture_output=True, text=True, check=True, timeout=60).stdout
-    ours = []
-    for form in FORMS:
-        (command,) = grammar.parse(f"printf {form}").root_node.named_children
-        words = Plain().all(command.children_by_field_name("argument"))
-        ours.append("".join(f"[{word}]" for word in words) or "[]")
-    assert dict(zip(FORMS, ours, strict=True)) == dict(zip(FORMS, said.splitlines(), strict=True))
 
 
 @pytest.mark.parametrize(

@@ -136,12 +136,16 @@ class QuickKubectl:
             raise
 
     def pod(self, namespace: str, name: str) -> dict[str, Any]:
-        """The pod that ``kubectl exec NAME`` means. Raises Refusal."""
+        """The pod that ``kubectl exec NAME`` means: of a workload one that is ready. Raises Refusal."""
         self._begin(resources.PODS, 2)
-        kind, _, name = name.rpartition("/")
-        target = Target(resources.PODS, namespace, "", "")
-        pods = self._listed(target, {"labelSelector": f"app={name}"}) if kind.startswith("deploy") else []
-        return pods[0] if pods else self._one(target._replace(name=name))
+        resource, name, _ = about([name if "/" in name else f"pod/{name}"])
+        found = self._one(Target(resource, namespace, name, ""))
+        if resource is resources.PODS:
+            return found
+        labels = ",".join(map("=".join, found["spec"]["selector"]["matchLabels"].items()))
+        pods = self._listed(Target(resources.PODS, namespace, "", ""), {"labelSelector": labels})
+        pods.sort(key=lambda pod: not all(one["ready"] for one in pod["status"].get("containerStatuses") or ()))
+        return pods[0] if pods else self._one(Target(resources.PODS, namespace, name, ""))
 
     def _listed(self, target: Target, chosen: Mapping[str, str]) -> list[dict[str, Any]]:
         wanted = _wanted(chosen)
