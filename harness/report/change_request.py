@@ -14,7 +14,18 @@ from harness.procedures.wanted import Wanted
 from harness.report.durations import durations, spoken
 from harness.report.wording import lowest_line
 from harness.runner.runner import has_way_back
-from harness.steps import Backup, FoundCluster, Kick, Remove, RemoveStale, RestartOutdated, RestoreBackup, Step
+from harness.steps import (
+    CONTROLLER,
+    Backup,
+    FoundCluster,
+    Kick,
+    Remove,
+    RemoveStale,
+    RestartOutdated,
+    RestoreBackup,
+    SetEnv,
+    Step,
+)
 
 _ID = "Its server's id is gone for good: the node can only join as a new server, with a copy of the data."
 LOST: dict[type[Step], str] = {
@@ -58,7 +69,8 @@ def change_request(plan: Plan, rows: tuple[StepForecast, ...], view: ClusterView
 
 def _impact(plan: Plan, rows: tuple[StepForecast, ...], view: ClusterView) -> Iterator[str]:
     """What pods feel when ovs-ovn restarts was measured by Kube-OVN's maintainers: a second from outside of the cluster
-    (kubeovn/kube-ovn#1420), some milliseconds between pods (#2291)."""
+    (kubeovn/kube-ovn#1420), some milliseconds between pods (#2291). What new pods feel was measured by
+    ``tests/lab/new_pods.py``; the simulated client goes on writing while kube-ovn-controller restarts."""
     times = durations(plan, view)
     if times.seconds:
         waits = ", ".join(
@@ -68,6 +80,10 @@ def _impact(plan: Plan, rows: tuple[StepForecast, ...], view: ClusterView) -> It
     if rows:
         yield f"Servers that may still fail at the worst moment: {lowest_line(rows)}"
     yield "Pods that run keep their network. New pods, and changes of Services and policies, wait while writes do."
+    steps = enumerate(plan.steps, 1)
+    if numbers := [number for number, step in steps if isinstance(step, SetEnv) and step.workload == CONTROLLER]:
+        when = f"step{'s' * (len(numbers) > 1)} {' and '.join(map(str, numbers))}"
+        yield f"{CONTROLLER} restarts at {when}: new pods wait until it has started, 10 to 20 s in a small cluster."
     agents = {step.workload for step in plan.steps if isinstance(step, RestartOutdated)}
     for workload in (one for one in view.workloads if one.name in agents):
         nodes = f"{workload.current} node{'s' * (workload.current != 1)}"

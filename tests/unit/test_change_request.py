@@ -25,6 +25,8 @@ def test_it_has_what_a_review_board_asks_for(tmp_path: Path) -> None:
         "Asked by: ____ Approved by: ____ Change: ____",
         "before the others restart: 4 servers tolerate 1 failure, as do 3, so keeping it would only cost restarts",
         "The longest that a write waits: to nb ",
+        "kube-ovn-controller restarts at steps ",
+        ": new pods wait until it has started",
         "ovs-ovn restarts on 4 nodes in turn: pods there lose packets",
         "`ovnswap abort --back` leads back to the members that there were before",
         "remove 172.18.0.4 from nb. Its server's id is gone for good",
