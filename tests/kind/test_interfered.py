@@ -82,10 +82,11 @@ def test_of_two_runs_that_begin_at_once_one_changes_the_cluster(
     colleague = operator.elsewhere()
     try:
         runs = [one.begin("apply", "remove", node) for one, node in zip((operator, colleague), nodes, strict=True)]
-        codes = [run.end().code for run in runs]
+        ends = [run.end() for run in runs]
     finally:
         colleague.close()
-    assert sorted(codes) == [ExitCode.OK, ExitCode.LOCKED]
+    codes = [one.code for one in ends]
+    assert sorted(codes) == [ExitCode.OK, ExitCode.LOCKED], "\n".join(one.err for one in ends)
     assert not runs[codes.index(ExitCode.LOCKED)].steps
     assert_ended(anew, plans[codes.index(ExitCode.OK)], client.history())
     ovn_record(stall=longest_stall(client))
