@@ -65,7 +65,7 @@ control_plane() { # control_plane PROGRAMS VERSION
   take usr/bin/{catatonit,etcd,ip,kmod} usr/sbin/{conntrack,nft,xtables-nft-multi} etc/ssl/certs/ca-certificates.crt \
     $(cd "$ROOT" && echo usr/lib/*/xtables/*.so)
   for name in ip{,6}tables{,-save,-restore}; do ln -sf xtables-nft-multi "$TOP/usr/sbin/$name"; done
-  cp "${CONTROL_PLANE[@]/#/$1/}" "$TOP/usr/bin/"
+  install -D -t "$TOP/usr/local/bin" "${CONTROL_PLANE[@]/#/$1/}" # kube-proxy is started by this path
   import kind.local/pause:1 'ENTRYPOINT ["/usr/bin/catatonit","-P"]' \
     'ENV ETCD_UNSAFE_NO_FSYNC=true ETCD_HEARTBEAT_INTERVAL=300 ETCD_ELECTION_TIMEOUT=3000'
   for name in "${names[@]}"; do docker tag kind.local/pause:1 "kind.local/$name"; done
