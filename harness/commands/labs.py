@@ -37,14 +37,16 @@ def opened(source: ClusterSource, spec: ClusterSpec | None = None) -> Iterator[L
     spec = spec or source.spec()
     with held():
         executors.load(source.backend)
-        from harness.rehearsal.lab_setup import go_wrong
     try:
         lab = executors.create(source.backend, spec, tape=Tape(seed=source.options.seed))
     except WaitTimeout as timeout:
         todo = "raise --time-scale if this machine is busy, then try again"
         raise OvnswapError(f"the lab did not form: {timeout}", why="no plan was made yet", todo=todo) from None
     try:
-        go_wrong(lab, spec)
+        if spec.down or spec.begin:
+            with held():
+                from harness.rehearsal.lab_setup import go_wrong
+            go_wrong(lab, spec)
         yield lab
     finally:
         with undisturbed():

@@ -177,7 +177,9 @@ class ClusterSource:
 
     def begin(self) -> tuple[tuple[str, str], ...]:
         """What ``--begin`` names. Raises :class:`BadInput` for what can't go wrong."""
-        from harness.rehearsal.beginnings import parse  # only labs need it
+        if not self.options.begin:
+            return ()
+        from harness.rehearsal.beginnings import parse  # it loads all faults
 
         return tuple(parse(text) for text in self.options.begin)
 
