@@ -503,6 +503,10 @@ def _finish(view: ClusterView, gone: tuple[str, ...], further: Further, copy: st
         given_up += [node.name for node in view.nodes if _of_other_clusters(view, node, further)]
     waiting = [host for host in after if any(host not in hosts for hosts in members) or view.name_at(host) in given_up]
     nodes = [node for host in waiting if (node := view.node_at(host)) is not None and node.ready]
+    # A server that was kicked from one database does not come in by waiting: that is a repair.
+    pods = (pod for pod in view.pods_of(CENTRAL) if pod.restarts and not pod.ready and pod.node not in given_up)
+    kicked = {pod.node for pod in pods if pod.address in health.all_member_hosts(view)}
+    nodes = [node for node in nodes if node.name not in kicked or _of_other_clusters(view, node, further)]
     first = view.node_at(after[0]) if after else None
     counts = view.node(copy) or first  # a run that is taken up names this node's copy
     converted = _converted(view, nodes, further)

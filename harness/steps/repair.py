@@ -10,6 +10,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable
 from contextlib import suppress
 from dataclasses import dataclass
+from functools import cache
 from typing import ClassVar
 
 from harness.cluster import (
@@ -104,9 +105,10 @@ def keeps_majority(view: ClusterView, database: Database, gone: Iterable[ServerE
     return Problem(seen, why="there would be no leader any more", todo="bring the other members back first")
 
 
-def refuse_last_copy(executor: Executor, view: ClusterView, node: str, databases: Iterable[Database]) -> None:
+def refuse_last_copy(executor: Executor, view: ClusterView, node: str, databases: tuple[Database, ...]) -> None:
     """Raises :class:`StepFailed` if ``node`` has rows that the leader's cluster lacks."""
-    if seen := kept_back(view, executor.files, node, databases):
+    files = cache(executor.files)  # a file may only be newer than the view: so the leader is asked again
+    if kept_back(view, files, node, databases) and (seen := kept_back(executor.view(), files, node, databases)):
         todo = f"see which copy counts: ovnswap plan recover --copy {word(node)}"
         raise StepFailed(seen, why="they may be the last copy of the data", todo=todo)
 
