@@ -26,11 +26,8 @@ def forbidding(view: ClusterView, own: Iterable[str], files: Files | None = None
     nobody else is what the change mends. ``files`` as for :func:`findings`."""
     mended = frozenset(own)
     found = [Finding(one, check) for one in CATALOGUE if not one.general for check in one.found(view, files)]
-    return [one for one in found if one.check.verdict == REFUSED and not _is_mended(one.check, mended)]
-
-
-def _is_mended(check: Check, own: frozenset[str]) -> bool:
-    return bool(check.hosts) and own.issuperset(check.hosts) and not check.forbids_all
+    refused = (one for one in found if one.check.verdict == REFUSED)
+    return [one for one in refused if one.check.forbids_all or not mended.issuperset(one.check.hosts or ("",))]
 
 
 __all__ = ["CATALOGUE", "Condition", "findings", "forbidding"]

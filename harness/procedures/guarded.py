@@ -158,7 +158,8 @@ def _changed(view: ClusterView, old: Node | None, new: Node | None, options: Opt
         nb, sb = (health.member_hosts(view, database) for database in DATABASES)
         members = tuple(host for host in dict.fromkeys([*members, *nb]) if host in nb and host in sb)
     after = tuple(host for host in members if old is None or host != old.address)
-    after = after if new is None else _with(view, after, new)
+    if new is not None and not (new.address in after and lookup.is_member(view, new)):
+        after = (*(host for host in after if host != new.address), new.address)  # the first one may found a cluster
     if options.mend:  # the order of the addresses is that of a running pod: so Kubernetes keeps the pods that have it
         running = (split_list(pod.env.get("NODE_IPS", "")) for pod in view.pods_of(CENTRAL))
         after = next((one for one in running if {*one} == {*after}), after)
@@ -299,14 +300,6 @@ def _unfinished(view: ClusterView) -> bool:
 
 def _alive(view: ClusterView, node: Node) -> bool:
     return node.ready and all(node.address in health.live_hosts(view, database) for database in DATABASES)
-
-
-def _with(view: ClusterView, addresses: tuple[str, ...], node: Node) -> tuple[str, ...]:
-    """``addresses`` with the node's last, even if it is listed already: the first address may bootstrap a cluster, so
-    it must hold the data."""
-    if node.address in addresses and lookup.is_member(view, node):
-        return addresses
-    return (*(address for address in addresses if address != node.address), node.address)
 
 
 def _clear_newcomer(view: ClusterView, node: Node) -> list[Step]:

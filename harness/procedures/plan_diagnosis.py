@@ -8,7 +8,7 @@ from dataclasses import replace
 from harness import diagnosis
 from harness.cluster import CENTRAL, DATABASES, ClusterView, health, placement
 from harness.cluster.preflight import REFUSED, WARN, Check
-from harness.diagnosis.base import Files, Finding
+from harness.diagnosis.base import Files
 from harness.diagnosis.conditions import between, tls
 from harness.procedures.plan import Plan, StepForecast, Target
 from harness.steps import Label, Unlabel
@@ -31,7 +31,9 @@ def judged(
     ``forgotten``: the leaver's Node object is deleted afterwards; ``mended`` are hosts that are put right, too."""
     own = {target.address for target in (plan.old, plan.new) if target is not None} | mended
     found = diagnosis.forbidding(view, own, files)
-    checks = [check for check in plan.checks if not _is_told(check, found)]
+    told_better = (one for one in plan.checks if one.verdict == REFUSED and any(other.explains(one) for other in found))
+    left_out = [one for one in told_better if one.id != "LEADER"]  # that there is no leader is always said
+    checks = [check for check in plan.checks if check not in left_out]
     if mended:
         names = ", ".join(map(view.name_at, sorted(mended)))
         why = "somebody has left it half done; who is still at it would work against this plan"
@@ -79,13 +81,6 @@ def _leaving(view: ClusterView, old: Target, new: Target | None) -> str:
     if all(old.address in health.live_hosts(view, database) for database in DATABASES):
         return f"ovnswap plan add {word(new.node)}, then {out}"
     return placement.replacing(view, old.node, new.node)
-
-
-def _is_told(check: Check, found: list[Finding]) -> bool:
-    """Whether a condition says more of what the check refuses. That there is no leader is always said."""
-    if check.verdict != REFUSED or check.id == "LEADER":
-        return False
-    return any(finding.explains(check) for finding in found)
 
 
 def lost_majority(rows: Iterable[StepForecast]) -> list[Check]:

@@ -391,7 +391,8 @@ def _plan(
         typed += [steps.Label(node.name, *view.label) for node in (chosen, *others) if node not in view.labelled()]
         typed.append(steps.Scale(CENTRAL, len(after)))
         typed += [steps.AwaitVoter(node.name, node.address, tuple(sorted(dead))) for node in (chosen, *others)]
-    typed += [*([steps.ResetAgents()] if Database.SB in databases else []), *_told_anew(view, after)]
+    *clients, end = tell_clients(view, after)  # Deployments restart also where their addresses stay as they are
+    typed += [*([steps.ResetAgents()] if Database.SB in databases else []), *clients, *_writers(view, after), end]
     which = " and ".join(names)
     joins = "; then the others join it" + " one by one" * (len(others) > 1) if others else ""
     order = f"{which} from the copy on {chosen.name}, which starts alone{joins}"
@@ -399,12 +400,6 @@ def _plan(
     return Plan(
         "guarded", "recover", None, lookup.target(chosen), tuple(typed), order, _notes(view, lost, chosen), checks
     )
-
-
-def _told_anew(view: ClusterView, after: tuple[str, ...]) -> list[Step]:
-    """What connects to the databases gets their addresses. Deployments restart also where these stay as they are."""
-    *typed, end = tell_clients(view, after)
-    return [*typed, *_writers(view, after), end]
 
 
 def _writers(view: ClusterView, told: tuple[str, ...]) -> Iterator[Step]:

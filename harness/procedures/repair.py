@@ -165,7 +165,8 @@ def _steps(
     name, host, (key, value) = node.name, node.address, view.label
     members = [database for database in found.all if stale_entries(view, database, host)]
     foreign = [database for database in found.anew if _other_cluster(view, database, node)]
-    damaged = _damaged(view, node)
+    told = {database: dict(view.statuses(database)).get(name) for database in DATABASES}
+    damaged = [db for db, status in told.items() if status is not None and status.storage not in (None, "ok")]
     monitor = view.workload(MONITOR)
     if stops := bool(damaged) and may_run(view):
         yield ScaleMonitor(0)
@@ -211,12 +212,6 @@ def _other_cluster(view: ClusterView, database: Database, node: Node) -> bool:
     written to it."""
     status = dict(view.statuses(database)).get(node.name)
     return status is not None and health.is_foreign(view, database, status) and not health.is_joining(status)
-
-
-def _damaged(view: ClusterView, node: Node) -> list[Database]:
-    """The databases whose server there says so of its storage. Then kube-ovn-monitor may replace nb's file, too."""
-    told = {database: dict(view.statuses(database)).get(node.name) for database in DATABASES}
-    return [db for db, status in told.items() if status is not None and status.storage not in (None, "ok")]
 
 
 def _names(databases: tuple[Database, ...]) -> tuple[str, ...]:

@@ -22,27 +22,24 @@ def _majority_lost(view: ClusterView, files: Files) -> Iterator[Check]:
     """One finding for all databases that are lost: they are recovered together."""
     lost = [db for db in DATABASES if (found := why(view, db)) is not None and found.reason is Reason.LOST]
     if lost:
-        yield _majority_lost_finding(view, lost)
-
-
-def _majority_lost_finding(view: ClusterView, lost: list[Database]) -> Check:
-    servers = {database: configured(view, database) for database in lost}
-    left = {database: [one for one in found if one.runs] for database, found in servers.items()}
-    gone = [one for found in servers.values() for one in found if not one.runs]
-    anew = {(one.database, one.name) for one in gone if one.replaced}
-    who = [(one.name, (one.database, one.name) in anew) for found in left.values() for one in found]
-    old, new = ([name for name, is_new in dict.fromkeys(who) if is_new is wanted] for wanted in (False, True))
-    holders = " and ".join([*old, *(f"a new server on {name}" for name in new)]) or "nobody who answers"
-    names = ", ".join(dict.fromkeys(one.name for one in gone))
-    counts = dict.fromkeys(f"{len(left[db])} of {len(servers[db])}" for db in lost)
-    which = " and ".join(map(str, lost)) + (" have lost their" if len(lost) > 1 else " has lost its")
-    return Seen(
-        f"{which} majority: {' and '.join(counts)} members are left ({holders}), and the copies on {names} are gone",
-        "no server can be kicked, added or elected any more; what is lost there is lost for good",
-        evidence=tuple(f"{server.database}: {unheard(server)}" for server in gone),
-        databases=tuple(database.value for database in lost),
-        forbids_all=True,
-    )
+        servers = {database: configured(view, database) for database in lost}
+        left = {database: [one for one in found if one.runs] for database, found in servers.items()}
+        gone = [one for found in servers.values() for one in found if not one.runs]
+        anew = {(one.database, one.name) for one in gone if one.replaced}
+        who = [(one.name, (one.database, one.name) in anew) for found in left.values() for one in found]
+        old, new = ([name for name, is_new in dict.fromkeys(who) if is_new is wanted] for wanted in (False, True))
+        holders = " and ".join([*old, *(f"a new server on {name}" for name in new)]) or "nobody who answers"
+        names = ", ".join(dict.fromkeys(one.name for one in gone))
+        counts = dict.fromkeys(f"{len(left[db])} of {len(servers[db])}" for db in lost)
+        which = " and ".join(map(str, lost)) + (" have lost their" if len(lost) > 1 else " has lost its")
+        yield Seen(
+            f"{which} majority: {' and '.join(counts)} members are left ({holders}), "
+            f"and the copies on {names} are gone",
+            "no server can be kicked, added or elected any more; what is lost there is lost for good",
+            evidence=tuple(f"{server.database}: {unheard(server)}" for server in gone),
+            databases=tuple(database.value for database in lost),
+            forbids_all=True,
+        )
 
 
 LOST = Condition(
@@ -55,23 +52,20 @@ def _majority_away(view: ClusterView, files: Files) -> Iterator[Check]:
     for database in DATABASES:
         found = why(view, database)
         if found is not None and found.reason is Reason.AWAY:
-            yield _majority_away_finding(view, database, found.servers)
-
-
-def _majority_away_finding(view: ClusterView, database: Database, missing: tuple[Server, ...]) -> Check:
-    servers = configured(view, database)
-    up, least = len(servers) - len(missing), needed(servers)
-    names = ", ".join(dict.fromkeys(server.name for server in missing))
-    leaving = [one.name for one in missing if one.status is not None and one.status.status.startswith("leaving")]
-    return Seen(
-        f"{database} has no majority: {up} of {len(servers)} members run, {least} are needed; missing: {names}",
-        "nothing can be written and no server removed or added until enough of them are back",
-        # ovsdb/raft.c keeps in memory alone that a server is leaving
-        f"restart the pod on {leaving[0]}: its server waits in vain to leave the cluster" if leaving else "",
-        tuple(kubectl.restart(view, name) for name in leaving[:1]),
-        evidence=tuple(f"{database}: {unheard(server)}" for server in missing),
-        databases=(database.value,),
-    )
+            missing = found.servers
+            servers = configured(view, database)
+            up, least = len(servers) - len(missing), needed(servers)
+            names = ", ".join(dict.fromkeys(server.name for server in missing))
+            leaving = [one.name for one in missing if one.status and one.status.status.startswith("leaving")]
+            yield Seen(
+                f"{database} has no majority: {up} of {len(servers)} members run, {least} are needed; missing: {names}",
+                "nothing can be written and no server removed or added until enough of them are back",
+                # ovsdb/raft.c keeps in memory alone that a server is leaving
+                f"restart the pod on {leaving[0]}: its server waits in vain to leave the cluster" if leaving else "",
+                tuple(kubectl.restart(view, name) for name in leaving[:1]),
+                evidence=tuple(f"{database}: {unheard(server)}" for server in missing),
+                databases=(database.value,),
+            )
 
 
 AWAY = Condition(
@@ -134,7 +128,8 @@ def _leader_not_asked_finding(view: ClusterView, database: Database, found: Lead
     }
     name = max(terms, key=terms.__getitem__, default="nobody")
     names = ", ".join(server.name for server in found.servers) or "any member"
-    leader = found.leader
+    leader, alone = found.leader, len(found.servers) == 1
+    asked = kubectl.ask(view, database, found.servers[0].name) if alone else every_status(database, view.namespace)
     if leader is not None:
         heard = "" if leader.heard_ms is None else f", heard from {ago(leader.heard_ms)} ago"
         seen = f"{database} is led by {leader.name}{heard}, and its own status is not known"
@@ -146,16 +141,10 @@ def _leader_not_asked_finding(view: ClusterView, database: Database, found: Lead
         seen,
         "only the leader knows which members have everything and whether a change is under way",
         "add what this prints" if view.unknown else "",  # the tool itself has asked the others
-        (_command(view, database, found.servers),) if view.unknown else (),
+        (asked,) if view.unknown else (),
         (evidence,),
         databases=(database.value,),
     )
-
-
-def _command(view: ClusterView, database: Database, servers: tuple[Server, ...]) -> str:
-    if len(servers) == 1:
-        return kubectl.ask(view, database, servers[0].name)
-    return every_status(database, view.namespace)
 
 
 NOT_ASKED = Condition(id="leader-not-asked", find=_leader_not_asked, explains=("LEADER", "ALIVE"))
@@ -171,7 +160,15 @@ def _leader_alone(view: ClusterView, files: Files) -> Iterator[Check]:
         servers = configured(view, database)
         silent = tuple(one for one in servers if not one.entry.is_self and _is_unheard(one, pair[1]))
         if len(servers) - len(silent) < needed(servers):
-            yield _leader_alone_finding(database, pair[0], silent)
+            leader = pair[0]
+            names = ", ".join(server.name for server in silent)
+            yield Seen(
+                f"the {database} leader on {leader} hears nothing from {names}: {leader} is cut off, or they are down",
+                "without a majority it can write nothing, and steps down within seconds",
+                "wait ten seconds, then ask every server again: another one leads by then, or none does",
+                evidence=tuple(f"{database}: {unheard(server)}" for server in silent),
+                databases=(database.value,),
+            )
 
 
 def _is_unheard(server: Server, leader: MemberStatus) -> bool:
@@ -184,17 +181,6 @@ def _is_unheard(server: Server, leader: MemberStatus) -> bool:
     return server.status is None or (heard is not None and heard >= late)
 
 
-def _leader_alone_finding(database: Database, leader: str, silent: tuple[Server, ...]) -> Check:
-    names = ", ".join(server.name for server in silent)
-    return Seen(
-        f"the {database} leader on {leader} hears nothing from {names}: {leader} is cut off, or they are down",
-        "without a majority it can write nothing, and steps down within seconds",
-        "wait ten seconds, then ask every server again: another one leads by then, or none does",
-        evidence=tuple(f"{database}: {unheard(server)}" for server in silent),
-        databases=(database.value,),
-    )
-
-
 ALONE = Condition(id="leader-alone", find=_leader_alone, explains=("LEADER", "ALIVE"))
 
 
@@ -204,13 +190,14 @@ def _no_leader(view: ClusterView, files: Files) -> Iterator[Check]:
         database = Database(check.databases[0])
         if not _is_told(view, database):
             elects = view.leader(database) is None and health.members(view, database)  # joining servers elect nobody
-            todo = _awaited(database) if elects else check.todo
-            yield replace(check, todo=todo, evidence=tuple(_evidence(view, database)))
-
-
-def _awaited(database: Database) -> str:
-    stays = f"if it stays, see that the members run and reach each other on port {database.raft_port}"
-    return f"wait ten seconds for an election, then look again; {stays}"
+            stays = f"if it stays, see that the members run and reach each other on port {database.raft_port}"
+            todo = f"wait ten seconds for an election, then look again; {stays}" if elects else check.todo
+            evidence = tuple(
+                f"{database} status of {node}: Role: {status.role}, Leader: {status.leader}, Term: {status.term}"
+                for node, status in view.statuses(database)
+                if not health.is_foreign(view, database, status)
+            )
+            yield replace(check, todo=todo, evidence=evidence)
 
 
 def _is_told(view: ClusterView, database: Database) -> bool:
@@ -222,12 +209,6 @@ def _is_told(view: ClusterView, database: Database) -> bool:
     return pair[1].own_term_committed and not pair[1].removing and any(one.phase for one in joiners(view, database))
 
 
-def _evidence(view: ClusterView, database: Database) -> Iterator[str]:
-    for node, status in view.statuses(database):
-        if not health.is_foreign(view, database, status):
-            yield f"{database} status of {node}: Role: {status.role}, Leader: {status.leader}, Term: {status.term}"
-
-
 LEADER = Condition(id="LEADER", find=_no_leader, general=True)
 
 
@@ -236,25 +217,21 @@ def _no_connection(view: ClusterView, files: Files) -> Iterator[Check]:
     for database in DATABASES:
         if view.leader(database) is not None:
             for one, other in health.unconnected(view, database):
-                yield _no_connection_finding(view, database, one, other)
-
-
-def _no_connection_finding(view: ClusterView, database: Database, one: MemberStatus, other: MemberStatus) -> Check:
-    hosts = host_of(one.address), host_of(other.address)
-    names = " and ".join(view.name_at(host) for host in hosts)
-    return Seen(
-        f"the {database} servers on {names} do not reach each other",
-        "they can't elect each other: if their leader restarts, there may be no majority",
-        f"wait ten seconds if one of them has just been started; otherwise let {hosts[0]} and {hosts[1]} reach each "
-        f"other on port {database.raft_port}",
-        evidence=tuple(
-            f"{database} status of {view.name_at(told.address)}: Connections: (->{lost.nickname})"
-            for told, lost in ((one, other), (other, one))
-            if any(c.nickname == lost.nickname and not c.connected for c in told.connections)
-        ),
-        hosts=hosts,
-        databases=(database.value,),
-    )
+                hosts = host_of(one.address), host_of(other.address)
+                names = " and ".join(view.name_at(host) for host in hosts)
+                yield Seen(
+                    f"the {database} servers on {names} do not reach each other",
+                    "they can't elect each other: if their leader restarts, there may be no majority",
+                    f"wait ten seconds if one of them has just been started; otherwise let {hosts[0]} and {hosts[1]} "
+                    f"reach each other on port {database.raft_port}",
+                    evidence=tuple(
+                        f"{database} status of {view.name_at(told.address)}: Connections: (->{lost.nickname})"
+                        for told, lost in ((one, other), (other, one))
+                        if any(c.nickname == lost.nickname and not c.connected for c in told.connections)
+                    ),
+                    hosts=hosts,
+                    databases=(database.value,),
+                )
 
 
 CONNECTION = Condition(id="no-connection", find=_no_connection)

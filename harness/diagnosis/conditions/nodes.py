@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Fact, Node, health, placement
 from harness.cluster.preflight import Check
 from harness.diagnosis.base import Condition, Files, Seen
-from harness.diagnosis.outsiders import Homeless, homeless
+from harness.diagnosis.outsiders import homeless
 from harness.diagnosis.servers import Server, configured, unheard
 
 
@@ -15,20 +15,16 @@ def _address_changed(view: ClusterView, files: Files) -> Iterator[Check]:
     """A finding for each node that runs ovn-central for nothing while a member has no node."""
     members, strangers = homeless(view)
     for member, node in zip(members, strangers, strict=False):
-        yield _finding(view, member, node)
-
-
-def _finding(view: ClusterView, member: Homeless, node: Node) -> Check:
-    pod = view.central_pod(node.name)
-    state = "" if pod is None else f": {pod.reason or 'not Ready'}, {pod.restarts} restarts"
-    return Seen(
-        f"{node.name} runs ovn-central at {node.address} and is no member, and the member {member.host} has no node: "
-        f"{node.name} has a new address, or stands in for a deleted node",
-        "a server is tied to the address that it joined with, and does not start where NODE_IPS lacks its address",
-        evidence=(*member.evidence, f"pod {pod.name if pod else '?'} on {node.name}{state}"),
-        hosts=(member.host, node.address),
-        databases=member.databases,
-    )
+        pod = view.central_pod(node.name)
+        state = "" if pod is None else f": {pod.reason or 'not Ready'}, {pod.restarts} restarts"
+        yield Seen(
+            f"{node.name} runs ovn-central at {node.address} and is no member, and the member {member.host} has no "
+            f"node: {node.name} has a new address, or stands in for a deleted node",
+            "a server is tied to the address that it joined with, and does not start where NODE_IPS lacks its address",
+            evidence=(*member.evidence, f"pod {pod.name if pod else '?'} on {node.name}{state}"),
+            hosts=(member.host, node.address),
+            databases=member.databases,
+        )
 
 
 MOVED = Condition(
@@ -103,22 +99,15 @@ def _label(view: ClusterView, files: Files) -> Iterator[Check]:
     placed = {node.name for node in view.labelled()}
     for node in view.nodes:
         if node.address in listed and node.name not in placed and view.central_pod(node.name) is not None:
-            yield _without(view, node)  # one that has lost its pod already is seen to be silent
+            # A member that has lost its pod already is seen to be silent.
+            seen = f"{node.name} is a member and has no label {'='.join(view.label)}"
+            why = "once its pod is restarted, by whatever rollout, it has nowhere to go"
+            yield Seen(seen, why, evidence=_labels(node), hosts=(node.address,))
         elif node.name in placed and node.address not in members and node.address not in view.node_ips:
-            yield _elsewhere(view, node)
-
-
-def _without(view: ClusterView, node: Node) -> Check:
-    seen = f"{node.name} is a member and has no label {'='.join(view.label)}"
-    why = "once its pod is restarted, by whatever rollout, it has nowhere to go"
-    return Seen(seen, why, evidence=_labels(node), hosts=(node.address,))
-
-
-def _elsewhere(view: ClusterView, node: Node) -> Check:
-    seen = f"{node.name} has the label {'='.join(view.label)} and is no member"
-    why = "a member's pod that is restarted may go there, and never starts: the address is not in NODE_IPS"
-    todo = placement.own_label(view) if placement.is_reserved(view.label[0]) else ""
-    return Seen(seen, why, todo, evidence=_labels(node), hosts=(node.address,))
+            seen = f"{node.name} has the label {'='.join(view.label)} and is no member"
+            why = "a member's pod that is restarted may go there, and never starts: the address is not in NODE_IPS"
+            todo = placement.own_label(view) if placement.is_reserved(view.label[0]) else ""
+            yield Seen(seen, why, todo, evidence=_labels(node), hosts=(node.address,))
 
 
 def _labels(node: Node) -> tuple[str, ...]:

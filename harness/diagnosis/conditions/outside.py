@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from harness.cluster import DATABASES, ClusterView, Database, DatabaseCopy, MemberStatus, Node, Pod, health, statements
+from harness.cluster import DATABASES, ClusterView, Database, DatabaseCopy, MemberStatus, Node, health, statements
 from harness.cluster.addresses import host_of
 from harness.cluster.database_copy import ID_DIGITS, LAST_COPY, ahead, all_copies, how_far, keeping
 from harness.cluster.preflight import Check
 from harness.diagnosis import kubectl, outsiders
 from harness.diagnosis.base import Condition, Files, Seen
-from harness.diagnosis.outsiders import Joiner, is_cut_off, is_stuck, joiners, let_in, reason
+from harness.diagnosis.outsiders import is_cut_off, is_stuck, joiners, let_in, reason
 from harness.diagnosis.servers import host_told_by
 from harness.steps.lines import every_status
 from harness.util.shell import word
@@ -143,17 +143,14 @@ def _kicked_server(view: ClusterView, files: Files) -> Iterator[Check]:
     """A finding for each server outside, unless the servers outside may be the cluster that has the data."""
     if not outsiders.doubtful(view, files):
         for node, pod in outsiders.find(view):
-            yield _kicked_server_finding(view, node, pod)
-
-
-def _kicked_server_finding(view: ClusterView, node: Node, pod: Pod) -> Check:
-    return Seen(
-        f"{node.name} runs ovn-central and is a member of neither nb nor sb ({pod.reason or 'pod not in the cluster'}, "
-        f"{pod.restarts} restarts): its servers were kicked, or lost their place while joining",
-        "a server that was kicked never joins again with its files, however often its pod is started",
-        evidence=tuple(_said_kicked_server(view, node)),
-        hosts=(node.address,),
-    )
+            yield Seen(
+                f"{node.name} runs ovn-central and is a member of neither nb nor sb ("
+                f"{pod.reason or 'pod not in the cluster'}, {pod.restarts} restarts): its servers were kicked, or lost "
+                "their place while joining",
+                "a server that was kicked never joins again with its files, however often its pod is started",
+                evidence=tuple(_said_kicked_server(view, node)),
+                hosts=(node.address,),
+            )
 
 
 def _said_kicked_server(view: ClusterView, node: Node) -> Iterator[str]:
@@ -218,32 +215,28 @@ def _pending_addition(view: ClusterView, files: Files) -> Iterator[Check]:
         for joiner in joiners(view, database):
             if joiner.host in members and not joiner.phase:
                 continue  # a member of the other database alone: that condition tells of it
-            yield _pending_addition_finding(view, database, joiner)
-
-
-def _pending_addition_finding(view: ClusterView, database: Database, joiner: Joiner) -> Check:
-    waits = reason(view, database, joiner)
-    if is_stuck(view, database, joiner) and is_cut_off(joiner):
-        todo, commands = let_in(view, database, joiner)
-    elif is_stuck(view, database, joiner):
-        todo, commands = "", ()
-    else:
-        todo = "wait until it is in, then look again; if nothing moves for ten minutes, ask it what it sees"
-        commands = (kubectl.ask(view, database, joiner.node), kubectl.server_log(view, database, joiner.node))
-    said = []
-    if joiner.phase and (pair := view.leader(database)) is not None:
-        said.append(f"{database} status of {pair[0]}: Adding server {joiner.sid4} ({joiner.phase})")
-    if joiner.status is not None:
-        said.append(f"{database} status of {joiner.node}: Status: {joiner.status.status}")
-    return Seen(
-        f"server {joiner.sid4} on {joiner.node} is joining {database}: {waits}",
-        "one change of the configuration at a time: another would wait for this one, or be lost with it",
-        todo,
-        commands,
-        tuple(said),
-        (joiner.host,),
-        (database.value,),
-    )
+            waits = reason(view, database, joiner)
+            if is_stuck(view, database, joiner) and is_cut_off(joiner):
+                todo, commands = let_in(view, database, joiner)
+            elif is_stuck(view, database, joiner):
+                todo, commands = "", ()
+            else:
+                todo = "wait until it is in, then look again; if nothing moves for ten minutes, ask it what it sees"
+                commands = (kubectl.ask(view, database, joiner.node), kubectl.server_log(view, database, joiner.node))
+            said = []
+            if joiner.phase and (pair := view.leader(database)) is not None:
+                said.append(f"{database} status of {pair[0]}: Adding server {joiner.sid4} ({joiner.phase})")
+            if joiner.status is not None:
+                said.append(f"{database} status of {joiner.node}: Status: {joiner.status.status}")
+            yield Seen(
+                f"server {joiner.sid4} on {joiner.node} is joining {database}: {waits}",
+                "one change of the configuration at a time: another would wait for this one, or be lost with it",
+                todo,
+                commands,
+                tuple(said),
+                (joiner.host,),
+                (database.value,),
+            )
 
 
 JOINING = Condition(

@@ -5,11 +5,11 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator
 
-from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Fact, Pod, Report, health
+from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Fact, Report, health
 from harness.cluster.preflight import Check
 from harness.diagnosis import kubectl
 from harness.diagnosis.base import Condition, Files, Seen
-from harness.diagnosis.servers import GONE_MS, Server, configured, host_told_by, unheard
+from harness.diagnosis.servers import GONE_MS, configured, host_told_by, unheard
 from harness.steps import ScaleMonitor, lines
 from harness.steps.clients import may_run
 from harness.util.shell import Expression
@@ -20,7 +20,21 @@ def _inconsistent_data(view: ClusterView, files: Files) -> Iterator[Check]:
     for report in view.reports:
         said = storage_of(report)
         if said is not None and said != "ok" and not WORDS.search(said) and not is_replaced(said):
-            yield _inconsistent_data_finding(view, report, said)
+            database, name = report.database, report.node
+            host = host_told_by(view, report)
+            sound = {one.server_id[:4] for node, one in view.statuses(database) if node != name and one.storage == "ok"}
+            fine = all(one.sid4 in sound or view.name_at(one.address) == name for one in health.members(view, database))
+            server = f"server {report.status.server_id[:4]}" if report.status is not None else "the server"
+            yield Seen(
+                f"the {database} database of {server} on {name} is damaged: {said}",
+                "it applies no more changes, serves old data, and counts as alive in every other check",
+                "" if fine else "see that the others say `status: ok`: only from them can it get a sound copy",
+                () if fine else (_all_storage(view, database),),
+                (f"{database} status of {name}: status: {said}",),
+                (host,),
+                (database.value,),
+                forbids_all=not fine,
+            )
 
 
 def is_replaced(said: str) -> bool:
@@ -33,30 +47,6 @@ def storage_of(report: Report) -> str | None:
     if report.status is not None:
         return report.status.storage and report.status.storage.strip()
     return report.error.removeprefix("status: ") if report.error.startswith("status: ") else None
-
-
-def _inconsistent_data_finding(view: ClusterView, report: Report, said: str) -> Check:
-    database, name = report.database, report.node
-    host = host_told_by(view, report)
-    fine = _others_fine(view, database, name)
-    server = f"server {report.status.server_id[:4]}" if report.status is not None else "the server"
-    return Seen(
-        f"the {database} database of {server} on {name} is damaged: {said}",
-        "it applies no more changes, serves old data, and counts as alive in every other check",
-        "" if fine else "see that the others say `status: ok`: only from them can it get a sound copy",
-        () if fine else (_all_storage(view, database),),
-        (f"{database} status of {name}: status: {said}",),
-        (host,),
-        (database.value,),
-        forbids_all=not fine,
-    )
-
-
-def _others_fine(view: ClusterView, database: Database, node: str) -> bool:
-    """Whether every other member has sound storage: only then can this server be replaced from them."""
-    fine = [status.server_id[:4] for name, status in view.statuses(database) if name != node and status.storage == "ok"]
-    others = [entry.sid4 for entry in health.members(view, database) if view.name_at(entry.address) != node]
-    return all(sid in fine for sid in others)
 
 
 INCONSISTENT = Condition(id="inconsistent-data", find=_inconsistent_data)
@@ -136,27 +126,18 @@ def _damaged_file(view: ClusterView, files: Files) -> Iterator[Check]:
     for database, other in (DATABASES, DATABASES[::-1]):
         well = {one.host for one in configured(view, other) if one.status is not None and one.status.has_leader}
         for server in configured(view, database) if view.leader(database) is not None else ():
-            half = not server.takes_part and server.host in well
+            half, pod = not server.takes_part and server.host in well, server.pod
             silent = server.heard_ms is None or server.heard_ms >= GONE_MS
-            if half and silent and server.node is not None and _ends_again(server.pod):
-                yield _damaged_file_finding(view, database, other, server)
-
-
-def _ends_again(pod: Pod | None) -> bool:
-    return pod is not None and not pod.ready and bool(pod.restarts or pod.reason)
-
-
-def _damaged_file_finding(view: ClusterView, database: Database, other: Database, server: Server) -> Check:
-    pod = server.pod
-    state = f"{pod.reason or 'not Ready'}, {pod.restarts} restarts" if pod is not None else ""
-    return Seen(
-        f"the {database} server {server.entry.sid4} on {server.name} does not run, though {other} does there "
-        f"({state}): its file is most likely damaged",
-        "the node itself is fine and need not be replaced; until then this database tolerates one failure less",
-        evidence=(f"{database}: {unheard(server)}", f"{other}: the server on {server.name} takes part"),
-        hosts=(server.host,),
-        databases=(database.value,),
-    )
+            if half and silent and server.node and pod and not pod.ready and (pod.restarts or pod.reason):
+                yield Seen(
+                    f"the {database} server {server.entry.sid4} on {server.name} does not run, though {other} does "
+                    f"there ({pod.reason or 'not Ready'}, {pod.restarts} restarts): its file is most likely damaged",
+                    "the node itself is fine and need not be replaced; until then this database tolerates one failure "
+                    "less",
+                    evidence=(f"{database}: {unheard(server)}", f"{other}: the server on {server.name} takes part"),
+                    hosts=(server.host,),
+                    databases=(database.value,),
+                )
 
 
 DAMAGED = Condition(id="damaged-file", find=_damaged_file, explains=("ALIVE", "PODS"))
