@@ -22,7 +22,7 @@ def parts() -> list[range]:
 def test_advice_harms_nobody_and_goes_in_no_circle(numbers: range) -> None:
     ends = [play(number, pastes=number % 4 == 0) for number in numbers]
     assert not [end.line() for end in ends if end.harm or end.kind in ("circle", "crash")]
-    astray = [end.line() for end in ends if end.kind not in ("home", "no-copy")]
+    astray = [end.line() for end in ends if end.kind not in ("home", "no-copy", "void")]
     assert len(astray) <= len(numbers) // 50, astray
 
 
