@@ -100,7 +100,7 @@ def recover(view: ClusterView, gone: tuple[str, ...], copy: str, look: Look) -> 
         if (refused := _waiting_for_a_lone_leader(view, database)) is not None:
             return refused
     if len(led) == len(DATABASES):
-        return _finish(view, gone, further, copy)
+        return _finish(view, gone, further, copy, files)
     unknown = [name for name in gone if not is_ip(name) and view.node(name) is None]
     if unknown:
         known = ", ".join(node.name for node in places(view))
@@ -484,7 +484,7 @@ def _notes(view: ClusterView, lost: list[Loss], chosen: Node) -> tuple[str, ...]
     return tuple(notes)
 
 
-def _finish(view: ClusterView, gone: tuple[str, ...], further: Further, copy: str) -> Plan:
+def _finish(view: ClusterView, gone: tuple[str, ...], further: Further, copy: str, files: Files) -> Plan:
     """What is left of a recovery that was cut off when its databases had leaders again: nobody who is gone is in
     NODE_IPS, and whoever else it lists comes in. The copies that go ``further`` are given up, as the operator said.
     Raises :class:`NothingToDo` if that is so."""
@@ -504,7 +504,10 @@ def _finish(view: ClusterView, gone: tuple[str, ...], further: Further, copy: st
     nodes = [node for node in nodes if node.name not in kicked or _of_other_clusters(view, node, further)]
     first = view.node_at(after[0]) if after else None
     counts = view.node(copy) or first  # a run that is taken up names this node's copy
-    converted = _converted(view, nodes, further)
+    if (central := view.workload(CENTRAL)) is not None and central.paused:  # a newcomer waits for its own change
+        lists = {pod.node: split_list(pod.env.get("NODE_IPS", "")) for pod in view.pods_of(CENTRAL) if pod.active}
+        nodes = [node for node in nodes if node.address in (lists.get(node.name) or listed)]
+    converted = _converted(view, nodes, further, files)
     outside = [node for node in view.nodes if node.name in given_up and node not in nodes]
     converted += [
         steps.SetAside(db, node.name, node.address, view.directory, True) for node in outside for db in further
@@ -535,7 +538,7 @@ def _finish(view: ClusterView, gone: tuple[str, ...], further: Further, copy: st
     return Plan("guarded", "recover", None, lookup.target(counts or first), tuple(typed), order, notes, checks)
 
 
-def _converted(view: ClusterView, nodes: list[Node], further: Further) -> list[Step]:
+def _converted(view: ClusterView, nodes: list[Node], further: Further, files: Files) -> list[Step]:
     """Those that run with files of another cluster, or with a copy that is given up, start anew, with a copy of the
     cluster that is kept.
 
@@ -551,14 +554,19 @@ def _converted(view: ClusterView, nodes: list[Node], further: Further) -> list[S
     for number, node in enumerate(turns, start=1):
         old = told[node.name]
         anew = [db for db in DATABASES if db in old or node.address not in health.member_hosts(view, db)]
-        typed += [
-            steps.Backup(db, node.name) for db, one in old.items() if one is not None and not health.is_joining(one)
-        ]
+        there = files[node.name].names if node.name in files else None  # a run that was cut off may have renamed them
+        served = [db for db, one in old.items() if one is not None and not health.is_joining(one)]
+        typed += [steps.Backup(db, node.name) for db in served if there is None or db.file in there]
         typed += [steps.RemoveStale(db, node.name, node.address) for db in old if stale_entries(view, db, node.address)]
         typed += [steps.SetAside(db, node.name, node.address, view.directory, db in old) for db in anew]
-        later = tuple(other.address for other in turns[number:])
+        later = (*(other.address for other in turns[number:]), *_doubled(view, node))
         typed.append(steps.RestartPod(node.name, node.address, tuple(db.value for db in anew), later))
     return typed
+
+
+def _doubled(view: ClusterView, node: Node) -> tuple[str, ...]:
+    """Other members that have a dead id beside their own. Its repair waits until ``node`` is back."""
+    return tuple(sorted({host for db in DATABASES for host in health.doubled_hosts(view, db)} - {node.address}))
 
 
 def _of_other_clusters(view: ClusterView, node: Node, further: Further) -> dict[Database, MemberStatus | None]:
@@ -577,7 +585,7 @@ def _joined(view: ClusterView, after: tuple[str, ...], nodes: list[Node]) -> lis
     run = [node for node in nodes if view.central_pod(node.name) is not None]
     typed: list[Step] = []
     for node in run:
-        typed += [steps.Label(node.name, *view.label), steps.AwaitVoter(node.name, node.address)]
+        typed += [steps.Label(node.name, *view.label), steps.AwaitVoter(node.name, node.address, _doubled(view, node))]
     come = [node for node in nodes if node not in run]
     for number, node in enumerate(come, start=len(after) - len(come) + 1):
         typed += [steps.SetOldAside(db, node.name, node.address, view.directory, True) for db in DATABASES]

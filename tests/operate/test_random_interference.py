@@ -7,6 +7,7 @@ The executor for real clusters works on a simulated one. Each seed is one case, 
 from __future__ import annotations
 
 import random
+import re
 from collections.abc import Callable
 from contextlib import closing
 from dataclasses import replace
@@ -15,9 +16,12 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from support_door import through_the_door
+from support_cli import complaint
+from support_cluster import Operators
+from support_door import RECENT, through_the_door
 
-from harness.cluster import CENTRAL, DATABASES, Versions, health
+from harness.cluster import CENTRAL, DATABASES, Database, health
+from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.spec import ClusterSpec
 from harness.errors import NothingToDo
 from harness.executors.kube import lease
@@ -108,7 +112,7 @@ def test_a_change_survives_what_others_do(seed: int, tmp_path: Path) -> None:
     chance = random.Random(seed)
     interfere, (members, verb, node, spare) = KINDS[seed % len(KINDS)], chance.choice(CHANGES)
     wanted, undo, ends = Wanted("guarded", verb, node, spare), [], []
-    spec = ClusterSpec(members=members, spares=1, versions=Versions((1, 30), "v1.13.15", "3.1"))
+    spec = ClusterSpec(members=members, spares=1, versions=RECENT)
     with closing(SimulatedExecutor(spec)) as lab:
         lab.client().start()
         while "done" not in ends and len(ends) < 4:
@@ -144,3 +148,48 @@ def test_a_change_survives_what_others_do(seed: int, tmp_path: Path) -> None:
             assert history.stalls(database, STALL) == ()
             kept = [lab.rows(database, one.name) or frozenset() for one in view.labelled()]
             assert all(rows.issuperset(history.acknowledged(database)) for rows in kept)
+
+
+def wipe(lab: SimulatedExecutor, node: str) -> None:
+    for kind in (FaultKind.WIPE, FaultKind.CRASH):
+        lab.inject(Fault(kind, (node,)))
+
+
+@pytest.mark.parametrize(
+    ("command", "step", "cut_off"),
+    [
+        (("add", f"{NODE}6"), "await kube-ovn-controller", ""),
+        (("repair", f"{NODE}2"), "remove the old nb", ""),
+        (("repair", f"{NODE}2"), "remove the old nb", "restart the pod"),
+    ],
+    ids=["add", "repair", "recovery cut off"],
+)
+def test_the_printed_commands_lead_to_order_when_the_first_node_founds_a_cluster_meanwhile(
+    command: tuple[str, str], step: str, cut_off: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """It leads nb when it loses its disk, so that its start script finds no leader to join."""
+    with closing(SimulatedExecutor(ClusterSpec(members=5, spares=1, versions=RECENT))) as lab:
+        operators, quietly = Operators(lab, tmp_path, monkeypatch), ("--yes", "--no-writes")
+        if command[0] == "repair":
+            wipe(lab, command[1])
+            lab.sleep(120.0)
+        operators.killed_at(step, "apply", *command, *quietly)
+        while (leader := lab.view().leader(Database.NB)[0]) != NODE:
+            lab.move_leadership(Database.NB, leader)
+            lab.sleep(10.0)
+        lab.client().start()  # both clusters get rows
+        wipe(lab, NODE)
+        lab.sleep(120.0)
+        lab.client().stop()
+        refused = complaint(operators.type("resume", *quietly))
+        advice = re.search(r"ovnswap plan (recover --copy [\w-]+)", refused)
+        assert advice is not None, refused
+        recover = ("apply", *advice[1].split(), *quietly)
+        if cut_off:
+            operators.killed_at(cut_off, *recover)
+        assert "every step was done" in complaint(operators.type(*recover)), "the first change is still to be made"
+        assert " ".join(command) in operators.type("status").stdout
+        done = operators.type("apply", *command, *quietly)
+        assert done.exit_code == 0, done.output
+        assert health.all_problems(lab.view()) == []
+        assert len(health.members(lab.view(), Database.NB)) == len(lab.view().node_ips) == 5 + (command[0] == "add")
