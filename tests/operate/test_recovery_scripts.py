@@ -4,11 +4,8 @@ from __future__ import annotations
 
 import re
 from pathlib import Path
-from types import SimpleNamespace
 
 import pytest
-from truth import terminal
-from truth.kubectl import Answer, Kubectl
 from truth.lab import Lab
 from truth.test_script import run
 
@@ -23,34 +20,6 @@ FIRST, SECOND, THIRD = "kube-ovn-control-plane", "kube-ovn-control-plane2", "kub
 LOST = (("wipe", SECOND), ("wipe", THIRD))
 
 
-class OnTheNode:
-    """Whoever has logged in on a node does there what the script asks for."""
-
-    def __init__(self, at: tuple[Lab, str]) -> None:
-        self._lab, self._node = at
-
-    def run(self, line: str) -> None:
-        if "\x1b" in line:  # the shell's echo of what was pasted
-            return
-        database, *both = (database for database in DATABASES if database.file in line)
-        if both:
-            reply = self._lab.remove_directory(self._node)
-        elif "create-cluster" in line:
-            reply = self._lab.found_cluster(database, self._node)
-        else:
-            reply = self._lab.set_aside(self._node, (database.file, database.header))
-        assert reply.ok, reply.text
-
-
-class WithAgents(Kubectl):
-    """Has ovn-controllers, too."""
-
-    def __call__(self, words: list[str]) -> Answer:
-        if words[-1] == "sb-cluster-state-reset":
-            return Answer(self.lab.reset_agents().code, "")
-        return super().__call__(words)
-
-
 @pytest.mark.sampled("scripts of recoveries", 3)
 @pytest.mark.parametrize("pasted", [False, True], ids=["run", "pasted"])
 @pytest.mark.parametrize(
@@ -62,11 +31,8 @@ class WithAgents(Kubectl):
     ids=["readdress", "recover"],
 )
 def test_the_script_of_a_recovery_ends_as_the_run_does(
-    wrong: tuple[tuple[str, str], ...], wanted: Wanted, pasted: bool, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+    wrong: tuple[tuple[str, str], ...], wanted: Wanted, pasted: bool, tmp_path: Path
 ) -> None:
-    monkeypatch.setattr(terminal, "Inside", lambda lab, node: SimpleNamespace(commands=lambda: (lab, node)))
-    monkeypatch.setattr(terminal, "Shell", OnTheNode)
-    monkeypatch.setattr(terminal, "Kubectl", WithAgents)
     spec = ClusterSpec(members=3, spares=1, begin=wrong, versions=Versions((1, 30), "v1.13.15", "3.1"))
     lab = Lab(spec, Tape(seed=3))
     begin(lab, spec)

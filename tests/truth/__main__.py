@@ -9,7 +9,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from .answers import answer
-from .kubectl import Unknown
+from .console import Unknown
 from .table import Table, results, trouble
 
 

@@ -11,10 +11,9 @@ from dataclasses import dataclass, field
 
 from harness.cluster.faults import FaultKind
 
-from .kubectl import OK, Answer, Inside, Unknown
-from .shell import Endless, Shell
+from .console import Endless, Unknown, on_node, typed
 from .troubles import hurt
-from .world import MOMENT, Hands, Said, Stuck, World
+from .world import MOMENT, Said, Stuck, World
 
 ROUNDS = 8
 LONGEST = 4000.0
@@ -154,11 +153,10 @@ class Person:
             return self.world.type(*words)
         said = self.world.type(*words, str(self.text))
         if asked := asked_for(said):
-            shell = Shell({"kubectl": Hands(self.world.lab), "sleep": self.slept})
             self.note(f"is asked for more text: {' | '.join(asked)}")
             with self.text.open("a") as text, suppress(Endless):
                 for line in asked:
-                    text.write(f"$ {line}\n{shell.run(line).out}")
+                    text.write(f"$ {line}\n{typed(self.world.lab, line).out}")
             said = self.world.type(*words, str(self.text))
             if words == ("status",) and asked_for(said):
                 raise Stuck("asks twice", (said.out + said.err).partition("\n\n")[0])
@@ -244,7 +242,7 @@ class Person:
             if not machine.powered:
                 self.note(f"can't type anything on {match[2]}, which is off, and looks again")
                 return True
-            Shell(Inside(self.world.lab, match[2]).commands()).run(match[1])
+            on_node(self.world.lab, match[2], match[1])
             self.note(f"$ (on {match[2]}) {match[1]}")
             return True
         return False
@@ -339,7 +337,6 @@ class Person:
 
     def type_all(self, lines: list[str], advice: Advice, depth: int) -> None:
         lab = self.world.lab
-        shell = Shell({"kubectl": Hands(lab), "sleep": self.slept})
         machine = ""
         for line in lines:
             if line.startswith("#"):
@@ -357,7 +354,7 @@ class Person:
             lab.view()
             self.world.remember()
             try:
-                answer = (Shell(Inside(lab, machine).commands()) if machine else shell).run(line)
+                answer = on_node(lab, machine, line) if machine else typed(lab, line)
             except Endless:
                 self.note(f"$ {line} -> does not end, and is stopped")
                 return
@@ -368,7 +365,3 @@ class Person:
             if answer.code and not re.match(r"kubectl (get|logs|exec|ko|describe)", line):
                 return
             lab.sleep(MOMENT if "  # until" in line else 3.0)
-
-    def slept(self, words: list[str]) -> Answer:
-        self.world.lab.sleep(float(words[0]))
-        return OK

@@ -16,12 +16,14 @@ LOOK = 2.0
 
 
 class Lab(SimulatedExecutor):
-    """The true cluster. Only tests know all of it; ovnswap gets what :mod:`truth.kubectl` prints. ``since``: how many
+    """The true cluster. Only tests know all of it; ovnswap gets what :mod:`truth.console` prints. ``since``: how many
     seconds it had run when the simulation began."""
 
     def __init__(self, spec: ClusterSpec, tape: Tape, since: float = 40 * 86400.0) -> None:
         self.since = since
         self.watches: list[Callable[[], None]] = []
+        self.desk = None
+        """Where somebody types, once somebody has."""
         self.notes: list[str] = []
         """What the annotation ``ovnswap/runs`` was, one after the other."""
         self.damaged: set[tuple[Database, str]] = set()
@@ -51,10 +53,6 @@ class Lab(SimulatedExecutor):
             if (ago := getattr(status, name)) is not None and ago / 1000 > self.now()
         }
         return Reply(0, raft_status.render(replace(status, **past)))
-
-    def storage_text(self, database: Database, node: str) -> str:
-        """What ``ovsdb-server/get-db-storage-status`` prints."""
-        return f"status: {'ovsdb error: inconsistent data' if (database, node) in self.damaged else 'ok'}\n"
 
     def age(self, at: float) -> float:
         """Seconds since the moment ``at`` of the simulated Kubernetes. What was there when the lab began is as old as

@@ -19,11 +19,9 @@ from harness.procedures.ways_out import diagnose
 from harness.runner import Runner
 from harness.steps import RollNextPod
 
-from . import manifests
 from .conditions import spares
-from .kubectl import OK, Answer, Inside, Kubectl
+from .console import Answer, on_node, typed
 from .lab import Lab
-from .shell import Shell
 from .typist import Stopped, Typist
 
 ROUNDS = 12
@@ -61,9 +59,9 @@ class Mending:
                 self.lab.sleep(MOMENT)
             elif first.commands:
                 self._type(first)
-            elif typed := re.search(r"(?:then|first): (kubectl .*)", first.todo):
-                self._note(first, typed[1])
-                Shell({"kubectl": Kubectl(self.lab)}).run(typed[1])
+            elif line := re.search(r"(?:then|first): (kubectl .*)", first.todo):
+                self._note(first, line[1])
+                typed(self.lab, line[1])
                 self.lab.sleep(MOMENT)
             elif plans := [one for one in PLAN.finditer(first.todo) if "SPARE" not in one[2] or spares(self.lab)]:
                 self._plan(first, plans[0][1], plans[0][2].split())
@@ -85,13 +83,12 @@ class Mending:
 
     def _type(self, check: Check) -> None:
         self._note(check, "commands")
-        here = Shell({"kubectl": Kubectl(self.lab), "sleep": self._sleep})
         machine = ""
         for line in (line for line in check.commands if not line.startswith("kubectl logs")):
             if line.startswith("#"):
                 machine = line.partition(" on ")[2].split()[0]
                 continue
-            answer = self._on_machine(machine, line) if machine else here.run(line)
+            answer = self._on_machine(machine, line) if machine else typed(self.lab, line)
             machine = ""
             if answer.code:  # something has changed meanwhile: he looks again
                 self._note(check, f"failed: {line}: {answer.out.strip()}")
@@ -103,14 +100,10 @@ class Mending:
         """He types it on every other machine first."""
         others = [one.name for one in self.lab.machines if one.name != name]
         for one in (*others, name):
-            before = manifests.files(self.lab, one)
-            answer = Shell(Inside(self.lab, one).commands()).run(line)
-            assert one == name or manifests.files(self.lab, one) == before, f"on {one}: {line}"
+            before = self.lab.machines.need(one).file_names()
+            answer = on_node(self.lab, one, line)
+            assert one == name or self.lab.machines.need(one).file_names() == before, f"on {one}: {line}"
         return answer
-
-    def _sleep(self, words: list[str]) -> Answer:
-        self.lab.sleep(float(words[0]))
-        return OK
 
     def _plan(self, check: Check, verb: str, words: list[str]) -> None:
         free = spares(self.lab)

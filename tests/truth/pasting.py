@@ -13,10 +13,9 @@ from harness.evidence import Text
 from harness.steps.kubectl_ko import labelled_pod
 
 from .conditions import members
+from .console import BEGAN, typed
 from .draw import Draw
-from .kubectl import Kubectl
 from .lab import Lab
-from .shell import Shell
 from .situations import Look, Output, Situation
 
 
@@ -36,10 +35,9 @@ class Typing:
 
     def __init__(self, lab: Lab) -> None:
         self._lab = lab
-        self._shell = Shell({"kubectl": Kubectl(lab)})
 
     def look(self, command: str, *shows: str) -> Output:
-        text = self._shell.run(command).out
+        text = typed(self._lab, command).out
         return Output(command, text, frozenset(shows) if text.strip() else frozenset())
 
     def ask(self, database: Database, node: str) -> Output:
@@ -157,14 +155,11 @@ def _two_looks(situation: Situation, looks: Sequence[Look], prompt: str) -> tupl
     texts = []
     for seen in draw.some("order of looks", looks, 2):
         date = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(BEGAN + seen.at))
-        typed = f"{prompt}date -u +%FT%TZ\n" if prompt else ""
-        texts += [f"{typed}{date}\n{text}" for text in _printed(seen, prompt)]
+        asked = f"{prompt}date -u +%FT%TZ\n" if prompt else ""
+        texts += [f"{asked}{date}\n{text}" for text in _printed(seen, prompt)]
     texts = ["".join(texts)] if prompt else draw.some("order", texts, 99)
     return texts, ", two looks with times"
 
-
-BEGAN = 1_773_480_000
-"""When every cluster began, in seconds since 1970."""
 
 # -- what becomes of text ---------------------------------------------------------------------------------------------
 

@@ -10,14 +10,15 @@ import os
 import pty
 import re
 import select
+import shlex
 import threading
 from collections.abc import Sequence
 from pathlib import Path
 from types import TracebackType
 
-from .kubectl import Answer, Inside, Kubectl
+from .console import Answer, on_node
+from .console import typed as type_line
 from .lab import Lab
-from .shell import Shell
 
 PROGRAM = """#!/bin/sh
 trap '' INT  # or the thread would wait for ever to answer
@@ -62,17 +63,16 @@ class Terminal:
         self._thread.join()
 
     def _answer(self) -> None:
-        kubectl = Kubectl(self.lab)
         while words := (self.path / "asked").read_text().split("\036")[:-1]:
             try:
-                answer = self._done(kubectl, words)
+                answer = self._done(words)
             except Exception as error:
                 self.unknown.append(f"{words}: {error!r}")
                 answer = Answer(99, f"{error!r}\n")
             (self.path / "out").write_text(answer.out)
             (self.path / "code").write_text(f"{answer.code}\n")
 
-    def _done(self, kubectl: Kubectl, words: list[str]) -> Answer:
+    def _done(self, words: list[str]) -> Answer:
         if words[0] == "sleep":
             self.lab.sleep(float(words[1]))
             return Answer(0, "")
@@ -82,7 +82,7 @@ class Terminal:
             self.interrupt_after = ""
             os.write(self._terminal, b"\x03")
             assert self._interrupted.wait(60)
-        return kubectl(words[1:])
+        return type_line(self.lab, shlex.join(words))
 
     def run(self, command: Sequence[str], pasted: Sequence[str] = (), go: int = 1000, *, old: bool = False) -> int:
         """Run a command at the terminal. Each of ``pasted`` is pasted when a prompt ``$`` waits for it. Whoever sits
@@ -114,7 +114,7 @@ class Terminal:
                 self._interrupted.set()
             if seen.endswith(PROMPT):
                 for node, line in re.findall(r"On ([a-z0-9.-]+),(?: [^:\r\n]*,)? type: +([^\r\n]+)", seen):
-                    Shell(Inside(self.lab, node).commands()).run(line)
+                    on_node(self.lab, node, line)
                 go -= 1
                 typed = b"go\n" if go >= 0 else b"\x03"
             elif seen.endswith(READY) and not typed:

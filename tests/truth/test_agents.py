@@ -10,9 +10,8 @@ from harness.cluster.spec import ClusterSpec
 from harness.steps.clients import AwaitClients, RestartOutdated
 from harness.tape import Tape
 
-from .kubectl import Kubectl
+from .console import typed
 from .lab import Lab
-from .shell import Shell
 
 
 @pytest.mark.parametrize("release", ["v1.11.17", "v1.14.20"], ids=["OnDelete", "RollingUpdate"])
@@ -24,17 +23,17 @@ def test_no_line_waits_for_the_pod_of_a_node_that_is_down(release: str) -> None:
     lab.sleep(15.0)
     view = lab.view()
     assert view.node(down).ready, "Kubernetes does not know it yet, and the plan is made now"
-    step, typed = RestartOutdated("ovs-ovn"), Shell({"kubectl": Kubectl(lab), "sleep": lambda words: lab.sleep(3.0)})
+    step = RestartOutdated("ovs-ovn")
     lab.sleep(60.0)
     lab.set_env("DaemonSet", "ovs-ovn", "OVN_DB_IPS", "172.18.0.2,172.18.0.3")
     lab.sleep(5.0)
     assert step.pending(lab.view()) is not None
     for line in step.commands(view):
-        typed.run(line)
+        typed(lab, line)
     assert step.pending(lab.view()) is None
     before = {pod.name for pod in lab.view().pods_of("ovs")}
     for line in step.commands(view):
-        typed.run(line)
+        typed(lab, line)
     assert {pod.name for pod in lab.view().pods_of("ovs")} == before, "typed again, it restarts nothing"
 
 

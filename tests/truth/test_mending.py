@@ -16,10 +16,9 @@ from harness.rehearsal.lab_setup import opened
 from harness.rehearsal.single_run import RehearsalRun
 
 from .conditions import CONDITIONS
-from .kubectl import Kubectl
+from .console import typed
 from .lab import Lab
 from .mending import Mending
-from .shell import Shell
 from .situations import situation
 from .typist import Typist, harm_of
 
@@ -67,15 +66,14 @@ def test_a_removal_goes_on_when_its_leaver_was_brought_back_as_told(labelled: bo
     tape = case.tape()
     with closing(Lab(case.spec, tape)) as lab:
         RehearsalRun(case, lab, tape).play()
-        shell = Shell({"kubectl": Kubectl(lab)})
         if labelled:
-            shell.run(f"kubectl label node {leaver} kube-ovn/role=master")
+            typed(lab, f"kubectl label node {leaver} kube-ovn/role=master")
             lab.sleep(300.0)
         refusals = plan_for(Wanted("guarded", "remove", leaver), lab.view(), lab.files).refusals
         assert bool(refusals) is not labelled, "with its label the leaver's pod has a node again"
         for refusal in refusals:
             assert refusal.commands, refusal.todo
-            assert all(shell.run(command).code == 0 for command in refusal.commands)
+            assert all(typed(lab, command).code == 0 for command in refusal.commands)
             lab.sleep(120.0)
         view = lab.view()
         plan = guarded.remove(view, leaver)

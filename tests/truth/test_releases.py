@@ -10,9 +10,8 @@ from harness.evidence import Text, read_cluster
 from harness.procedures.wanted import Wanted, make
 from harness.tape import Tape
 
-from .kubectl import Kubectl
+from .console import typed
 from .lab import Lab
-from .shell import Shell
 from .typist import type_plan
 
 LOOKS = ("kubectl -n kube-system get pod -o wide", "kubectl ko nb status", "kubectl ko sb status")
@@ -25,8 +24,7 @@ def test_no_member_is_lost_but_the_one_that_leaves(minor: int, seed: int) -> Non
     """A rollout takes another pod first on 1.20 than on 1.22 and later, and there by chance."""
     lab = Lab(ClusterSpec(versions=Versions((1, minor), "v1.13.15", "3.1")), Tape(seed=seed), since=0.0)
     lab.sleep(40.0 + 17 * (seed % 25))  # pods' ages are compared by powers of two
-    shell = Shell({"kubectl": Kubectl(lab)})
-    known = read_cluster([Text(look, shell.run(look).out) for look in LOOKS])
+    known = read_cluster([Text(look, typed(lab, look).out) for look in LOOKS])
     assert not known.view.knows(Fact.KUBERNETES)
     leaver = lab.spec.node_names()[seed % 3]
     plan = make(Wanted("guarded", "remove", leaver), known.view, lambda node: None)

@@ -13,8 +13,7 @@ import pytest
 from harness import diagnosis
 
 from .answers import answer
-from .kubectl import Kubectl
-from .shell import Shell
+from .console import typed
 from .situations import situation
 from .table import Table, result, results
 
@@ -91,6 +90,6 @@ def test_a_pod_that_never_gets_ready_ends_the_typing() -> None:
 def test_a_cluster_is_the_same_each_time_its_number_is_asked_for(number: int) -> None:
     def printed() -> str:
         lab = situation(number, "dead node").lab
-        return Shell({"kubectl": Kubectl(lab)}).run("kubectl get pod -A -o wide; kubectl get node -o yaml").out
+        return typed(lab, "kubectl get pod -A -o wide; kubectl get node -o yaml").out
 
     assert printed() == printed()

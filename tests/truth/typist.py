@@ -19,16 +19,13 @@ from harness.report.typed import CommandLine, typed_steps
 from harness.steps import AwaitInOrder, Remove, RollNextPod, Step
 from harness.steps.leadership import leader_hosts
 
-from .kubectl import OK, Answer, Inside, Kubectl, Unknown
+from .console import Endless, Unknown, on_node, typed
 from .lab import Lab
-from .shell import Endless, Shell
 
 LOOKS = 4.0
 """Seconds between two looks."""
 PATIENCE = 300.0
 """Seconds that the typist waits for what a line says to look for."""
-LONGEST = 3600.0
-"""Seconds after which he stops a command that still waits."""
 
 
 @dataclass
@@ -146,9 +143,7 @@ class Typist:
         self._blindly = blindly
         self._plan = plan
         self._lines = typed_steps(plan.steps, view)
-        self._shell = Shell({"kubectl": Kubectl(lab), "sleep": self._sleep})
         self.only_looked = True
-        self._typed_at = 0.0
 
     def work(self) -> None:
         total = len(self._plan.steps)
@@ -160,13 +155,6 @@ class Typist:
             printed = replace(step, apart=()) if isinstance(step, RollNextPod) else step  # the next step is about that
             self._look(partial(self._pending, printed), step.deadline, where)
 
-    def _sleep(self, words: list[str]) -> Answer:
-        """``sleep`` in a loop that waits."""
-        if self._lab.now() - self._typed_at > LONGEST:
-            raise Endless("a command that waits for ever")
-        self._lab.sleep(float(words[0]))
-        return OK
-
     def _pending(self, step: Step) -> str | None:
         return step.pending(self._lab.view())
 
@@ -175,7 +163,7 @@ class Typist:
             node = line.by_hand.removeprefix("on ").partition(",")[0].partition(" ")[0]
             if "only if" in line.by_hand:
                 raise Unknown(line.by_hand)
-            Shell(Inside(self._lab, node).commands()).run(line.command)
+            on_node(self._lab, node, line.command)
             return
         if line.by_hand.startswith("only if") and step.pending(self._lab.view()) is None:
             return
@@ -190,19 +178,18 @@ class Typist:
             raise Unknown(f"{line.by_hand}: {line.command}")
         before = {pod.name for pod in self._lab.view().pods_of(CENTRAL)}
         self._lab.sleep(1.0)  # he types
-        self._typed_at = self._lab.now()
         try:
-            answer = self._shell.run(command)
+            answer = typed(self._lab, command)
         except Endless as error:
             raise Stopped(str(error)) from None
-        if "already paused" in answer.out or "is not paused" in answer.out:
+        if "see whether it is paused" in answer.out:
             return  # as it should be
         if re.match(r"kubectl delete pod .*ovs-ovn", command) and "NotFound" in answer.out:
             return  # it has been replaced meanwhile
         if answer.code and not re.match(r"(for p in .*; )?kubectl (get|ko|exec|wait)", command):
             raise Stopped(f"{command}: {answer.out.strip()}")
         if printed := re.fullmatch(r"then, on (\S+), type the line that this prints", line.until):
-            Shell(Inside(self._lab, printed[1]).commands()).run(answer.out)
+            on_node(self._lab, printed[1], answer.out)
         elif not self._read(line.until, answer.out) and line.until and not isinstance(step, AwaitInOrder):
             self._until(line.until, before)
 
@@ -227,7 +214,7 @@ class Typist:
         assert isinstance(step, Remove)
         pair = self._lab.view().leader(step.database)
         for entry in pair[1].entry_at(step.address) if pair is not None else ():
-            self._shell.run(command.replace("<ID>", entry.sid4))
+            typed(self._lab, command.replace("<ID>", entry.sid4))
 
     def _until(self, words: str, before: set[str]) -> None:
         if words.startswith("if that fails"):
@@ -269,7 +256,7 @@ class Typist:
             node = view.node(pod.node or "")
             if node is None or not node.ready:
                 continue
-            self._shell.run(command.replace("<NAME>", pod.name))
+            typed(self._lab, command.replace("<NAME>", pod.name))
             self._lab.sleep(20.0)
 
     def _look(self, pending: object, patience: float, where: str) -> None:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import re
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from pathlib import Path
@@ -31,7 +30,6 @@ from harness.report.durations import UNKNOWN
 from harness.steps.kubectl_ko import labelled_pod
 from harness.tape import Tape
 
-from .kubectl import OK, Answer, Arguments, Kubectl
 from .lab import Lab
 from .pasting import Typing
 
@@ -122,35 +120,6 @@ class Killer:
     def __call__(self, progress: Any) -> None:
         if progress.kind == "started" and progress.number == self._step:
             raise Killed
-
-
-class Hands(Kubectl):
-    """A person's kubectl, with what advice asks for besides."""
-
-    def _chosen(self, kind: str, arguments: Arguments) -> list[Any]:
-        wanted = re.search(r"status\.podIP=([\d.]+)", arguments["--field-selector"])
-        if wanted is None:
-            return super()._chosen(kind, arguments)
-        arguments.options["--field-selector"] = ""
-        machine = self.lab.machines.at(wanted[1])
-        return [one for one in super()._chosen(kind, arguments) if machine is not None and one.node == machine.name]
-
-    def _logs(self, arguments: Arguments) -> Answer:
-        return OK
-
-    _cp = _describe = _logs
-
-    def _get(self, arguments: Arguments) -> Answer:
-        if "-w" in arguments.options or "--watch" in arguments.options:
-            self.lab.sleep(MOMENT)
-            return OK
-        return super()._get(arguments)
-
-    def _delete(self, arguments: Arguments) -> Answer:
-        if arguments.words[1].partition("/")[0] in ("node", "nodes", "no"):
-            self.lab.delete_node(arguments.words[-1].rpartition("/")[2])
-            return OK
-        return super()._delete(arguments)
 
 
 @dataclass
