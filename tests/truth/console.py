@@ -85,12 +85,12 @@ class Desk(Prompt):
         self._lab, own = lab, self.containers.nodes.programs
 
         def programs(node: str, sleep):
+            """Those of OVN, of which one tells of the storage that the lab calls damaged."""
             found = own(node, sleep)
 
             async def appctl(call) -> int:
-                if any(lab_node == node and db.schema in call.words for db, lab_node in lab.damaged) and (
-                    "ovsdb-server/get-db-storage-status" in call.words
-                ):
+                asked = {("ovsdb-server/get-db-storage-status", db.schema) for db, at in lab.damaged if at == node}
+                if tuple(call.words[-2:]) in asked:
                     call.say("status: ovsdb error: inconsistent data\n")
                     return 0
                 return await found["ovn-appctl"](call)
@@ -145,6 +145,10 @@ class Desk(Prompt):
                 lists = [await said("get", kind, "-o", "json", without=("output",)) for kind in kinds.split(",")]
                 call.say(
                     printed.written(form, [one for text in lists for one in json.loads(text)["items"]], single=False)
+                )
+            case ["get", first, *others] if "/" in first and others and not form:
+                call.say(
+                    "".join([await said("get", first), *[await said("get", one, "--no-headers") for one in others]])
                 )
             case ["get", *_] if "show-labels" in options:
                 items = json.loads(await said(*names, "-o", "json", without=("output", "show-labels")))["items"]
