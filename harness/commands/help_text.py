@@ -33,7 +33,7 @@ EXAMPLES = {
     "init": ("", "../runbooks"),
     "lab": ("cluster.txt", "--speed 5 -- sh plan.sh"),
 }
-"""What is typed most behind each other command."""
+"""Two examples of the arguments of each other command."""
 
 _OF_ALL = "--with --gone --copy --database --from-kubernetes --backend --context --allow-cluster --help"
 FIRST = {
@@ -111,7 +111,7 @@ class SectionCommand(click.Command):
 
 
 class SectionGroup(SectionCommand, click.Group):
-    """The same for a command with subcommands."""
+    """A :class:`SectionCommand` with subcommands."""
 
 
 def _command(context: click.Context) -> str:

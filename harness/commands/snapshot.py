@@ -40,7 +40,7 @@ class ClusterSnapshot:
     unread: tuple[Unread, ...] = ()
     notes: tuple[str, ...] = ()
     change: Change | None = None
-    """What is known of a run there."""
+    """The run that is under way on the cluster, or was cut off."""
     read_at: datetime | None = field(default_factory=lambda: datetime.now(UTC))
     """When the cluster was read, by the newest cluster's file; None where no text tells."""
     example: bool = False

@@ -39,7 +39,7 @@ LOST: dict[type[Step], str] = {
 
 
 def change_request(plan: Plan, rows: tuple[StepForecast, ...], view: ClusterView) -> dict[str, list[str]]:
-    """Its sections by their titles, as lines of plain text; commands stand between backticks."""
+    """The sections by their titles, as lines of plain text; commands stand between backticks."""
     typed = replace(Wanted.like(plan), at_once=0).typed
     back = ["There is none: what was begun is finished by `ovnswap resume`."]
     if has_way_back(plan.verb, plan.target.node):

@@ -72,7 +72,7 @@ def _property(text: str) -> str:
 
 
 def summary(all_found: Sequence[GateResult], room: int = SUMMARY_LIMIT, programs: Sequence[str] = ()) -> str:
-    """The summary of a job in Markdown, of at most ``room`` bytes. ``programs``: lines about those that were run."""
+    """The summary of a job in Markdown, of at most ``room`` bytes. ``programs``: lines about programs that ran."""
     ran = ["", "```text", *(line.replace("```", "'''") for line in programs), "```"] if programs else []
     lines = ["## ovnswap gate", ""]
     lines += ["| subject | verdict | runs | survives | longest stall | tolerates nothing | no majority |"]

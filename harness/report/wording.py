@@ -36,7 +36,7 @@ def margins(values: Mapping[str, int]) -> str:
 
 
 def subject(plan: Plan) -> str:
-    """What the plan does, to whom."""
+    """What the plan does to which nodes, with their addresses."""
     old = f"{plan.old.node} ({plan.old.address})" if plan.old else ""
     new = f"{plan.new.node} ({plan.new.address})" if plan.new else ""
     if plan.verb == "replace":
@@ -45,7 +45,7 @@ def subject(plan: Plan) -> str:
 
 
 def short_subject(plan: Plan) -> str:
-    """The same without addresses."""
+    """What the plan does to which nodes, without addresses."""
     if plan.verb in ("recover", "restore"):
         from harness.procedures.wanted import Wanted  # only these are typed without a node
 
