@@ -137,6 +137,8 @@ class Desk(Prompt):
                 lab.sleep(WATCHED)
             case ["get", *_] if form == f"go-template={PLACING}":
                 call.say("{}={} ".format(*lab.label))
+            case ["get", *_] if re.match(r"jsonpath=[^{]", form):
+                call.say(await said(*names, "-o", form.replace("=", '={""}', 1), without=("output",)))
             case ["get", *_] if form == "yaml":
                 data = json.loads(await said(*names, "-o", "json", without=("output",)))
                 text = yaml.dump(data, Dumper=yaml.CSafeDumper, width=1000)
