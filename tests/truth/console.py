@@ -20,6 +20,7 @@ from harness.console.prompt import Prompt, finish
 from harness.console.quick import printed
 from harness.console.shell import Endless, Streams, Unknown, nothing
 from harness.console.times import Over, PlayedTimes
+from harness.errors import StepFailed
 from harness.report.typed import PLACING
 from harness.shell import kubectl
 
@@ -46,7 +47,7 @@ def typed(lab: Lab, text: str) -> Answer:
     try:
         code = finish(desk.shell.run(text, Streams(out.extend, out.extend, nothing)))
     except Over:
-        raise Endless(f"a command that waits for ever: {text}") from None
+        raise Endless("a command that waits for ever") from None
     for what in desk.containers.unknown:
         raise Unknown(what)
     return Answer(code, out.decode())
@@ -123,7 +124,10 @@ class Desk(Prompt):
                 Controllers(lab.kube).undo(workload.partition("/")[2])
             case ["rollout", "status", workload] if "watch" in options:
                 kind, _, name = workload.partition("/")
-                call.say(lab.rollout_status(kind, name).message + "\n")
+                try:
+                    call.say(lab.rollout_status(kind, name).message + "\n")
+                except StepFailed as error:
+                    return call.fail(error.seen)
             case ["create"]:  # the Lease on which runs are remembered
                 lab.notes.append("")
             case [verb, "lease", _, *notes]:
