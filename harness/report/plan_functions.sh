@@ -358,7 +358,8 @@ unready() (
   echo "$rows" |
     awk -F'|' '$2 && $7 == "" && $5 != "True" { print $1 " is not Ready" }'
 )
-# let_go LEFT: until LEFT old pods are left; then it is held, also on Ctrl-C
+# let_go LEFT: until LEFT old pods are left; then it is held, also on Ctrl-C.
+# Its callers trap these signals too, so that they wait for the hold
 let_go() (
   trap 'hold; exit 1' HUP INT TERM
   release
@@ -369,6 +370,7 @@ let_go() (
 
 # roll_next LEFT [NODE]: one pod, never that on NODE before the others
 roll_next() (
+  trap 'exit 1' HUP INT TERM
   one_at_a_time "$1" && todo=$(unreplaced "$1") || exit
   if [ -n "$todo" ]; then
     in_order && old=$(old_pods) || exit
@@ -387,6 +389,7 @@ roll_next() (
 )
 # roll_new LEFT IP: the joining node's pod; it must vote before another goes
 roll_new() (
+  trap 'exit 1' HUP INT TERM
   one_at_a_time "$1" && todo=$(unreplaced "$1") || exit
   if [ -n "$todo" ]; then
     in_order || exit
@@ -397,6 +400,7 @@ roll_new() (
 )
 # roll_last LEFT IP: the leaving node's pod, for which no other comes
 roll_last() (
+  trap 'exit 1' HUP INT TERM
   one_at_a_time "$1" && todo=$(unreplaced "$1") || exit
   if [ -n "$todo" ]; then
     in_order || exit

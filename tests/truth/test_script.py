@@ -191,7 +191,8 @@ def test_ctrl_c_in_a_rollout_holds_it_and_says_how_to_go_on(shell: str, tmp_path
         terminal.interrupt_after = "rollout resume"
         assert terminal.run([shell, "go.sh"]) == 130
     assert terminal.unknown == []
-    assert terminal.screen.endswith("STOPPED at step 9. To go on there: sh go.sh 9\r\n"), terminal.screen[-500:]
+    last = "ovn-central paused\r\nSTOPPED at step 9. To go on there: sh go.sh 9\r\n"
+    assert terminal.screen.endswith(last), terminal.screen[-500:]
     assert lab.view().workload("ovn-central").paused
 
 
