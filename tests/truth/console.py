@@ -106,13 +106,16 @@ class Desk(Prompt):
         options = {part.name: part for part in parts if not isinstance(part, str)}
         form, lab = options["output"].value if "output" in options else "", self._lab
 
+        codes = [0]
+
         async def said(*words: str, without: tuple[str, ...] = ()) -> str:
             """The product's answer to ``words`` with the same options."""
             kept, out = (
                 [word for name, one in options.items() if name not in without for word in one.typed],
                 bytearray(),
             )
-            await self._kubectl(replace(call, words=[*words, *kept], streams=replace(call.streams, out=out.extend)))
+            streams = replace(call.streams, out=out.extend)
+            codes.append(await self._kubectl(replace(call, words=[*words, *kept], streams=streams)))
             return out.decode()
 
         match names:
@@ -164,4 +167,4 @@ class Desk(Prompt):
                 call.say("".join(f"{row:{width}}{last}\n" for row, last in zip(rows, ("LABELS", *labels), strict=True)))
             case _:
                 return await super()._kubectl(call)
-        return 0
+        return max(codes)
