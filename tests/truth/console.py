@@ -50,7 +50,9 @@ def typed(lab: Lab, text: str) -> Answer:
         raise Endless("a command that waits for ever") from None
     for what in desk.containers.unknown:
         raise Unknown(what)
-    return Answer(code, out.decode())
+    return Answer(
+        code, re.sub(r"(?m)^kubectl: (?=unable to|error dialing)", "error: ", out.decode())
+    )  # as the real one
 
 
 def on_node(lab: Lab, node: str, text: str) -> Answer:
@@ -100,7 +102,7 @@ class Desk(Prompt):
 
         self.containers.nodes.programs = programs
 
-    async def _kubectl(self, call) -> int:
+    async def _kubectl(self, call) -> int:  # noqa: PLR0912, PLR0915 - one case for each form
         parts = [*kubectl.parts(call.words)]
         names = [part for part in parts if isinstance(part, str)]
         options = {part.name: part for part in parts if not isinstance(part, str)}
