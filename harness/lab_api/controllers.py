@@ -328,7 +328,8 @@ def run(
         if running is not None:
             for _ in range(2 if hit is not None and hit.fault == "second" else 1):
                 running.start()
-        while not (over := ends()) and time.monotonic() - began < lab.cluster.now() + MAY_LAG and not stopped():
+        may_lag = MAY_LAG if driven else math.inf  # else only a busy machine holds the cluster's time back
+        while not (over := ends()) and time.monotonic() - began < lab.cluster.now() + may_lag and not stopped():
             if running is None or running.is_over:
                 lab.boxes.clear()
                 lab.server.do(partial(lab.times.skip, 10.0))

@@ -339,7 +339,7 @@ for pause in (100, 1e6):
 @in_a_sandbox
 def test_an_exit_after_the_lab_was_late_is_no_crash(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """With a clock of its own. Every lag counts here."""
-    for name, value in (("CALM", 1.0), ("RESTS", 10.0), ("LATE", -1.0)):
+    for name, value in (("CALM", 1.0), ("RESTS", 10.0), ("LATE", -1.0), ("MAY_LAG", -1e6)):
         monkeypatch.setattr(controllers, name, value)
     ran = run(Controller("false", tmp_path), SHORT["quiet"], ClusterSpec())
     assert "s late: no crash" in ran.output
