@@ -342,8 +342,9 @@ def run(
         stack.close()
         changes = tuple(follower.changes)
         died = running.ends[hit is not None :] if running is not None else []
-        calm = (hit is None or hit.fault not in OF_SERVERS) and leaves_majority(event, spec.members)
-        found, start = _reasons(lab, changes, died, calm=calm, over=over or bool(died) or stopped()), sum(begun)
+        start = sum(begun)
+        calm = 0.0 if hit and hit.fault in OF_SERVERS else math.inf if leaves_majority(event, spec.members) else start
+        found = _reasons(lab, changes, died, calm=calm, over=over or bool(died) or stopped())
         reasons = tuple(one._replace(at=one.at - start) if one.at else one for one in found)
         text = repr([[(one.at, one.what, one.by) for one in changes], reasons, lab.books.infrastructure.happened])
         digest = hashlib.sha256(text.encode()).hexdigest()[:12]
@@ -366,19 +367,19 @@ def run(
         )
 
 
-def _reasons(lab: Stage, changes: Sequence[Asked], died: Sequence[int], *, calm: bool, over: bool) -> Iterator[Reason]:
+def _reasons(lab: Stage, changes: Sequence[Asked], died: Sequence[int], *, calm: float, over: bool) -> Iterator[Reason]:
     """Why the run ended badly, the worst first. ``died``: exit codes of a controller that ended by itself, but for one
-    end after a fault."""
+    end after a fault. ``calm``: until when no fault and no event explains an outage."""
     now, last = lab.cluster.now(), _last(changes, math.inf)
     nodes = [one["metadata"] for one in lab.cluster.kube.store.list("Node")]
     judged: Judged = lab.server.do(lab.books.end)
     for words in (*judged.end.lost, *judged.end.violations):
         if not _is_disorder(words):
             yield Reason("unsafe", words, last)
-    outages = list[Reason]()  # that no fault explains
-    for database in DATABASES if calm else ():
+    outages = list[Reason]()
+    for database in DATABASES:
         losses = [one.at for one in judged.recording.margins[database] if one.servers is None or one.servers < 0]
-        for since, until in judged.history.gaps(database):
+        for since, until in (gap for gap in judged.history.gaps(database) if gap[1] < calm):
             lost, seconds = next((at for at in losses if since <= at < until), None), until - since
             if lost is not None:
                 words = f"{database} loses its majority at {clock(lost)}, and takes no writes for {seconds:.0f} s"

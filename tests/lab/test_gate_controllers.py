@@ -30,7 +30,7 @@ sampled = pytest.mark.sampled("controllers", 3)
 EVENTS = infrastructure.read(infrastructure.OURS.read_text(), "ours")
 HERE, LEAVER = Path(__file__).parent, ClusterSpec().node_names()[2]
 QUIET = '[quiet]\nsteps = ["wait 1"]\n[gone]\nsteps = ["stop follower", "delete follower"]'
-SHORT = infrastructure.read(QUIET, "short")
+SHORT = infrastructure.read(f'{QUIET}\n[two]\nsteps = ["stop follower", "stop another"]', "short")
 API = """
 import json, os, ssl, time, urllib.request
 account = "/var/run/secrets/kubernetes.io/serviceaccount/"
@@ -334,6 +334,19 @@ for pause in (100, 1e6):
     outages = [one for one in runs(text).reasons if one.words.startswith("sb ")]
     assert [round((one.at - outages[0].at) / 100) for one in outages] == [0, 1]
     assert all(one.seconds < 60 for one in outages)
+
+
+@in_a_sandbox
+def test_an_event_that_takes_the_majority_excuses_no_outage_before_it(runs: Runs) -> None:
+    text = """
+pods = "/api/v1/namespaces/kube-system/pods"
+for pod in ask("GET", pods + "?labelSelector=app=ovn-central")["items"]:
+    ask("DELETE", f"{pods}/{pod['metadata']['name']}")
+time.sleep(1e6)
+"""
+    outages = [one for one in runs(text, "two").reasons if one.end == "unsafe"]
+    assert outages
+    assert all(one.at < 0 for one in outages)
 
 
 @in_a_sandbox
