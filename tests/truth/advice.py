@@ -60,7 +60,10 @@ def play(number: int, state: str = "", *, pastes: bool = False) -> End:
     """The state of that number, or ``state`` with that seed. ``pastes``: ``status`` and ``plan`` get text."""
     state, chance = (state, random.Random(number)) if state else drawn(number)
     with tempfile.TemporaryDirectory(prefix="advice-") as folder, pytest.MonkeyPatch.context() as patch:
-        return _play(number, state, chance, lambda spec: World(spec, number, Path(folder), patch), pastes=pastes)
+        try:
+            return _play(number, state, chance, lambda spec: World(spec, number, Path(folder), patch), pastes=pastes)
+        except ValueError as error:  # the simulator has no answer, such as to a sole server that is to join
+            return End(number, state, "void", str(error))
 
 
 def _play(
@@ -85,17 +88,11 @@ def _play(
     client.start(sparing=True)
     lab.sleep(30.0)
     before, names = client.history(), spec.node_names()
-    try:
-        for one in troubles:
-            bring_about(world, one, names, chance, end)
-        sound, watch = world.inside(), Watch(lab)
-        now = lab.view()  # a second cluster's leader is no majority
-        watch.before |= {
-            db for db in DATABASES if 2 * len(health.running_hosts(now, db)) <= len(health.members(now, db))
-        }
-    except ValueError as error:  # the simulator has no answer to it
-        end.kind, end.cause = "void", str(error)
-        return end
+    for one in troubles:
+        bring_about(world, one, names, chance, end)
+    sound, watch = world.inside(), Watch(lab)
+    now = lab.view()  # a second cluster's leader is no majority
+    watch.before |= {db for db in DATABASES if 2 * len(health.running_hosts(now, db)) <= len(health.members(now, db))}
     began = lab.now()
     kept = {db: on_disks(world, db) for db in DATABASES}
     person = Person(world, end, pastes=pastes)

@@ -117,6 +117,10 @@ def _suspicion(view: ClusterView, database: Database) -> Check:
             "clear no file, and add what these print",
             tuple(every_status(db, view.namespace) for db in DATABASES),
         )
+    if down := [node.name for node in view.nodes if node.name in outside and not node.ready]:  # no file can be read
+        keep = " ".join((f"recover --copy {word(inside[0])}", *(f"--gone {word(name)}" for name in down)))
+        todo = f"clear no file, and start {' and '.join(down)} again; if it is gone for good, ovnswap plan {keep}"
+        asked = ()
     return Seen(
         f"only {', '.join(inside)} answers as a member of {database}, and {', '.join(outside)} runs outside of that "
         "cluster: it may be a new one, and the data in the files of the others",
