@@ -1,0 +1,158 @@
+"""Answers that a real cluster seldom gives. Mistakes that were planted at random in these places passed other tests."""
+
+# ruff: noqa: F811
+from __future__ import annotations
+
+import json
+from dataclasses import replace
+from types import SimpleNamespace
+
+import pytest
+from support_door import lab, real  # noqa: F401
+
+from harness.cluster import CENTRAL, Database, NodeFiles
+from harness.cluster.client_history import Write
+from harness.errors import StepFailed
+from harness.executor import Reply
+from harness.executors.kube import lease, pod_exec
+from harness.executors.kube.api import Failure
+from harness.runner import cluster_writes, journal
+from harness.runner.cluster_writes import ClusterWrites, Waits
+from harness.steps import ClearFiles, ConfirmEnd, MoveMonitor, Remove
+from harness.steps.base import MONITOR
+
+NB, SB = Database.NB, Database.SB
+THIRD, SPARE = "kube-ovn-control-plane3", "kube-ovn-control-plane4"
+
+
+def once(real, verb: str, answer) -> None:
+    """The next request of that kind is answered by ``answer``, which gets a function that carries it out."""
+    ask = real.api.request
+
+    def request(api, method, *words, **options):
+        if not method.startswith(verb):
+            return ask(api, method, *words, **options)
+        real.api.request = ask
+        return answer(lambda: ask(api, method, *words, **options))
+
+    real.api.request = request
+
+
+def failing(status: int):
+    def answer(_carry_out):
+        raise Failure(status, "no", sent=False)
+
+    return answer
+
+
+def test_a_run_whose_lease_is_deleted_changes_nothing_more(lab, real) -> None:
+    lab.kube.store.delete("Lease", "kube-system", lease.NAME)
+    lab.sleep(lease.RENEW)
+    with pytest.raises(StepFailed, match="held by nobody: it was deleted"):
+        real.scale(CENTRAL, 2)
+
+
+def test_a_run_is_asked_to_stop_though_it_renews_its_lock_just_then(lab, real) -> None:
+    once(real, "replace", failing(409))
+    lease.ask_to_stop(real.api, "kube-system", "this-run", "wang")
+    lab.sleep(lease.RENEW)
+    assert real.lock.asked_to_stop == "wang"
+
+
+def test_a_pod_that_is_gone_when_we_delete_it_is_no_failure_and_a_refusal_is_one(lab, real) -> None:
+    name = lab.view().central_pod(THIRD).name
+
+    def gone_unanswered(_carry_out):
+        lab.kube.store.delete("Pod", "kube-system", name, grace=0)
+        raise Failure(0, "connection reset", sent=True)
+
+    once(real, "delete", failing(403))
+    with pytest.raises(StepFailed, match="the role lacks"):
+        real.delete_pod(name)
+    once(real, "delete", failing(404))
+    real.delete_pod(name)
+    once(real, "delete", gone_unanswered)
+    real.delete_pod(name)
+
+
+def test_a_change_that_meets_a_conflict_is_sent_again(lab, real) -> None:
+    once(real, "patch", failing(409))
+    real.scale(CENTRAL, 4)
+    assert lab.view().workload(CENTRAL).replicas == 4
+
+
+def test_a_look_shows_what_others_have_changed_since_our_change(lab, real) -> None:
+    real.scale(CENTRAL, 4)
+    lab.kube.store.patch("Deployment", "kube-system", CENTRAL, {"spec": {"replicas": 5}})
+    assert real.view().workload(CENTRAL).replicas == 5
+
+
+def test_no_server_is_asked_in_a_container_that_does_not_run(lab, real) -> None:
+    pods = [json.loads(json.dumps(one)) for one in real.objects.list("Pod", "kube-system", f"app={CENTRAL}")]
+    pods[0]["status"]["containerStatuses"][0]["state"] = {"waiting": {"reason": "CrashLoopBackOff"}}
+    assert set(real._central(pods)) == {one["spec"]["nodeName"] for one in pods[1:]}
+
+
+def test_a_failure_without_details_is_told_in_its_own_words() -> None:
+    result = pod_exec.ended(b"", b"", b'{"status": "Failure", "message": "container not found"}')
+    assert (result.verdict, result.error) == (pod_exec.Verdict.NOT_STARTED, "container not found")
+
+
+def test_a_pod_for_files_is_awaited_while_its_kubelet_has_said_nothing(real) -> None:
+    once(real, "read_namespaced_pod", lambda read: {**read(), "status": {"phase": "Pending"}})
+    assert real.set_aside(SPARE, (NB.file,)).text == "nothing was there"
+
+
+def test_of_two_ids_at_one_address_the_listed_one_is_kicked(lab) -> None:
+    view = lab.view()
+    step = Remove(NB, view.node(THIRD).address)
+    entry = step.entry(view)
+    in_file = {f"{entry.sid4}-listed": entry.address, "zzzz-other": entry.address}
+    executor = SimpleNamespace(configuration=lambda *_: in_file)
+    assert step.full_sid(executor, replace(view, reports=()), "", entry) == f"{entry.sid4}-listed"
+
+
+def test_the_files_of_a_node_that_was_deleted_are_left_with_a_note(lab, monkeypatch) -> None:
+    monkeypatch.setattr(lab, "files", lambda node: NodeFiles(node, None))
+    monkeypatch.setattr("harness.steps.nodes.BOOTS_WITHIN", 1.0)
+    assert "gone can't be reached" in ClearFiles("gone", "10.0.0.9", "/etc/origin/ovn").act(lab, lab.view()).text
+
+
+def test_the_monitor_leaves_a_node_that_ovn_central_has_left(lab) -> None:
+    view, deleted = lab.view(), []
+    monitor = replace(view.central_pod(THIRD), name="monitor", app=MONITOR)
+    MoveMonitor(THIRD).act(SimpleNamespace(delete_pod=deleted.append), replace(view, pods=(*view.pods, monitor)))
+    assert deleted == ["monitor"]
+
+
+def test_the_last_look_asks_for_all_lists_where_nobody_has_told_the_clients(lab, monkeypatch) -> None:
+    view = lab.view()
+    monkeypatch.setattr(type(view), "knows", lambda *_: False)
+    assert any("OVN_DB_IPS" in line for line in ConfirmEnd(view.node_ips).commands(view))
+
+
+def test_lines_of_a_journal_that_are_no_events_are_counted(tmp_path) -> None:
+    path = tmp_path / "journal.jsonl"
+    path.write_text('{"event": "run"}\n{"steps": 3}\n[]\n')
+    assert journal.read(path) == ([{"event": "run"}], 2)
+
+
+def test_a_write_waits_until_it_is_acknowledged_or_the_run_ends() -> None:
+    writes = Write(NB, "1", 1.0, 2.0), Write(SB, "1", 1.0, 4.0), Write(NB, "2", 5.0, None)
+    assert Waits(0.0, 9.0, writes).gaps(NB) == [(1.0, 2.0), (5.0, 9.0)]
+
+
+@pytest.mark.parametrize("answer", [Reply(0, '[{"error":"not leader"}]'), Reply(1, "")])
+def test_a_write_that_fails_on_the_leader_goes_to_the_next_member_and_then_the_client_rests(lab, answer) -> None:
+    view, asked, waits = lab.view(), [], []
+
+    def run(pod, _command, _seconds):
+        asked.append(pod)
+        return answer if len(asked) == 1 else Reply(0, '[{"count":1}]')
+
+    writes = ClusterWrites(lab, "kube-1", run, lambda: None)
+    writes._ending = SimpleNamespace(wait=waits.append, is_set=lambda: len(asked) > 2 or 7.0 in waits)
+    writes._write(NB, 7.0)
+    assert asked[0] == view.central_pod(view.leader(NB)[0]).name != asked[1]
+    assert waits == [cluster_writes.RETRY, 7.0]
+    assert writes.history().acknowledged(NB) == ("1",)
