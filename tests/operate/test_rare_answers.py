@@ -3,7 +3,9 @@
 # ruff: noqa: F811
 from __future__ import annotations
 
+import errno
 import json
+from contextlib import nullcontext
 from dataclasses import replace
 from types import SimpleNamespace
 
@@ -18,8 +20,9 @@ from harness.executors.kube import lease, pod_exec
 from harness.executors.kube.api import Failure
 from harness.runner import cluster_writes, journal
 from harness.runner.cluster_writes import ClusterWrites, Waits
-from harness.steps import ClearFiles, ConfirmEnd, MoveMonitor, Remove
+from harness.steps import ClearFiles, ConfirmEnd, MoveMonitor, Remove, RollNextPod, Scale, StopCentral
 from harness.steps.base import MONITOR
+from harness.steps.foreseen import with_central, with_workload
 
 NB, SB = Database.NB, Database.SB
 THIRD, SPARE = "kube-ovn-control-plane3", "kube-ovn-control-plane4"
@@ -156,3 +159,45 @@ def test_a_write_that_fails_on_the_leader_goes_to_the_next_member_and_then_the_c
     assert asked[0] == view.central_pod(view.leader(NB)[0]).name != asked[1]
     assert waits == [cluster_writes.RETRY, 7.0]
     assert writes.history().acknowledged(NB) == ("1",)
+
+
+def test_only_a_rollout_that_we_have_let_go_is_held_without_the_lock(real) -> None:
+    real.resume(CENTRAL)
+    real.pause(CENTRAL)
+    real.close()
+    with pytest.raises(StepFailed, match="no lock"):
+        real.pause(CENTRAL)
+
+
+def test_a_full_disk_ends_a_run_only_before_its_first_step(tmp_path, monkeypatch) -> None:
+    def full(*_):
+        raise OSError(errno.ENOSPC, "No space left on device")
+
+    heard = []
+    with journal.FileJournal(tmp_path / "journal.jsonl", heard.append) as written:
+        written.record("run")
+        with monkeypatch.context() as patch:
+            patch.setattr(written, "_write", full)
+            with pytest.raises(OSError, match="No space"):
+                written.record("step")
+        written.record("step")
+        monkeypatch.setattr(written, "_write", full)
+        written.record("step-done")
+        written.record("finished")
+    assert len(heard) == 1
+
+
+@pytest.mark.parametrize("is_up", [True, False])
+def test_a_member_without_a_pod_gets_a_replica_only_if_its_node_is_up(lab, is_up: bool) -> None:
+    view = lab.view()
+    view = with_workload(view, replace(view.workload(CENTRAL), replicas=2))
+    view = with_central(view, (pod for pod in view.pods_of(CENTRAL) if pod.node != THIRD))
+    view = replace(view, nodes=tuple(replace(one, ready=is_up) if one.name == THIRD else one for one in view.nodes))
+    with pytest.raises(StepFailed, match="no replica left") if is_up else nullcontext():
+        RollNextPod(1, 3).tend(lab, view)
+
+
+def test_later_steps_know_that_a_stop_leaves_no_replica_and_that_a_new_pod_is_not_ready(lab) -> None:
+    stopped = StopCentral(("nb", "sb"), ()).after(lab.view())
+    assert stopped.workload(CENTRAL).replicas == 0
+    assert [pod.ready for pod in Scale(CENTRAL, 1).after(stopped).pods_of(CENTRAL)] == [False]
