@@ -50,9 +50,8 @@ def typed(lab: Lab, text: str) -> Answer:
         raise Endless("a command that waits for ever") from None
     for what in desk.containers.unknown:
         raise Unknown(what)
-    return Answer(
-        code, re.sub(r"(?m)^kubectl: (?=unable to|error dialing)", "error: ", out.decode())
-    )  # as the real one
+    said = out.decode().replace("kubectl: error dialing", "Error from server: error dialing")  # as the real one says
+    return Answer(code, said.replace("kubectl: unable to", "error: unable to"))
 
 
 def on_node(lab: Lab, node: str, text: str) -> Answer:
