@@ -98,18 +98,6 @@ def _on_labs(
     return found
 
 
-def _on(
-    source: ClusterSource, content: bytes, name: str, node: str, verb: str | None
-) -> list[tuple[Runbook, ClusterView]]:
-    """All procedures on the cluster that the options name."""
-    cluster = look(source)
-    say_assumptions(cluster)
-    if verb is None:
-        check_alone(content, name, cluster.view.label[0])
-    books = _read(content, name, cluster.view, node, verb or "", lab=source.backend in executors.LAB_BACKENDS)
-    return [(book, cluster.view) for book in books]
-
-
 @click.command(cls=programs.RunsPrograms)
 @click.argument("file", metavar="RUNBOOK")
 @files_argument
@@ -204,7 +192,11 @@ def _bound(
         labs = [(one, lab_for(context, source.spec(), one, node)) for one in chosen]
         bound = _on_labs(source, labs, content, file, node)
     else:
-        bound = _on(source, content, file, node, verb)
+        say_assumptions(cluster := look(source))
+        if verb is None:
+            check_alone(content, file, cluster.view.label[0])
+        books = _read(content, file, cluster.view, node, verb or "", lab=source.backend in executors.LAB_BACKENDS)
+        bound = [(book, cluster.view) for book in books]
     bound = [(book, view) for book, view in bound if verb in (None, "all", book.verb)]
     if not bound:
         raise BadInput(f"{file} has no procedure to {verb} a node", todo="leave --verb out")

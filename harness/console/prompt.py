@@ -79,7 +79,7 @@ class Prompt(Watcher):
     def move(self, here: Sequence[str], folder: str) -> None:
         """Go on at the prompt of these nodes."""
         self.here, directory = here, self.cluster.spec.directory
-        tree = self.containers.nodes.files(here[0])
+        tree = self.containers.nodes.files(here[0]) if self.cluster.machines.named(here[0]) else Tree()
         self.shell.files = Files(self._own, [Mount(path, tree, directory) for path in (directory, INSIDE)])
         self.shell.files.here = folder
 

@@ -349,7 +349,9 @@ class Shell:
                 if kind in ("list", "pipeline", "negated_command"):
                     self.last = await method(node, streams, redirects)
                 elif text == "exec":  # exec >>log: nobody reads what is printed anyway
-                    self.last = await self._exec(redirects)
+                    if any(re.match(r"\d*<(?!>)", grammar.source(one)) for one in redirects):
+                        raise Unknown("exec that opens a file to read it: this shell does not have that")
+                    self.last = 0
                 else:
                     self.last = await self._redirected(partial(method, node), streams, redirects)
                 if self.last and not self.tested and (kind in _SIMPLE or text[:2] == "((") and text[0] != "!":
@@ -373,11 +375,6 @@ class Shell:
         self.last = code
         if "e" in self.options:
             raise Ended(code)
-
-    async def _exec(self, redirects: Sequence[Node]) -> int:
-        if any(re.match(r"\d*<(?!>)", grammar.source(one)) for one in redirects):
-            raise Unknown("exec that opens a file to read it: this shell does not have that")
-        return 0
 
     async def _nothing(self, _node: Node, _streams: Streams) -> int:
         """``>file``"""

@@ -87,17 +87,15 @@ class Subject:
     def shapes(self, profiles: Sequence[Versions] = PROFILES) -> list[ClusterVariant]:
         """The clusters that it is tried on. A runbook that is written for one node of one cluster has only that one,
         led by the first of NODE_IPS and by another member."""
-        return [replace(shape, cut=bool(self.ends)) for shape in self._shapes(profiles)]
-
-    def _shapes(self, profiles: Sequence[Versions]) -> list[ClusterVariant]:
         if not self.own:
-            return [self._named(shape) for shape in cluster_variants(self.verb, self.sizes, profiles, self.base)]
+            usual = cluster_variants(self.verb, self.sizes, profiles, self.base)
+            return [replace(self._named(shape), cut=bool(self.ends)) for shape in usual]
         found: list[ClusterVariant] = []
         for other_member_leads in (False, True)[: self.base.members]:
             shape = ClusterVariant(self.base.members, NEW, other_member_leads, profiles[0], base=self.base)
             found.append(shape if self.verb == "add" else replace(shape, part=part(self.node, self.view(shape))))
         more = (replace(found[row % len(found)], versions=versions) for row, versions in enumerate(profiles[1:], 1))
-        return [*found, *more]
+        return [replace(shape, cut=bool(self.ends)) for shape in (*found, *more)]
 
     def _named(self, shape: ClusterVariant) -> ClusterVariant:
         """``shape`` with the nodes that the file names, if its own node has that part there."""

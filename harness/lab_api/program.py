@@ -161,14 +161,14 @@ def home_of(path: Path, spec: ClusterSpec, arguments: Sequence[str] = (), typed:
     else:
         content = script_in(content, path.name) or content
         others = called(path, content)[1]
-        text = "\n".join([*others.values(), content, " ".join(arguments)])
+        text = played = "\n".join([*others.values(), f"set -- {shlex.join(arguments)}" * bool(arguments), content])
         for number, word in enumerate(arguments, 1):
             text = re.sub(rf"\$(?:{number}\b|\{{{number}\b[^}}]*\}})", word.replace("\\", ""), text)
         hosts = "\n".join(one for name, one in others.items() if INVENTORY.match(name))
         typed = [*typed, *(f"ssh {name}" for name in re.findall(r"(?m)^\s*([a-z][a-z.-]*\d[\w.-]*):?(?: |$)", hosts))]
         with suppress(BadInput):  # a program need not be understood to be run
             if not typed and command[0] in ("bash", "sh", "ansible-playbook"):
-                homes = runbook.written_for(text.encode(), "a.yml" if command[0].startswith("a") else "a.sh")
+                homes = runbook.written_for(played.encode(), "a.yml" if command[0].startswith("a") else "a.sh")
     usual = bool(command) or not homes
     with suppress(BadInput):
         homes = homes or runbook.written_for(_outline(text, typed).encode(), "a.sh")

@@ -270,11 +270,12 @@ def _survey(text: str, name: str, verb: str) -> tuple[list[Found], list[WrittenF
     spec, node = _USUAL, _USUAL.node_names()[2]
     for _ in range(3):
         heard, looks = _heard(text, name, spec, node, dry=True, down=False)
-        ours = "|".join(re.escape(one) for one in (*spec.node_names(), *spec.addresses()) if one not in text) or "$^"
-        lab = re.compile(rf"(?<![\w.-])(?:{ours})(?![\w.-])")  # the file does not say these
+        ours = [re.escape(one) for one in (*spec.node_names(), *spec.addresses()) if one not in text]
+        ours += [f"^{count}$" for count in range(1, 10) if not re.search(rf"(?:=|replicas\W+)[\"']?{count}\b", text)]
+        lab = re.compile(rf"(?<![\w.-])(?:{'|'.join(ours) or '$^'})(?![\w.-])")  # the lab has told these, not the file
         found = [
             replace(one, parts={key: "<node>" if lab.search(part) else part for key, part in one.parts.items()})
-            if isinstance(one, Call)
+            if looks and isinstance(one, Call)
             else one
             for one in heard
         ]

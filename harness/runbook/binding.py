@@ -10,7 +10,7 @@ import re
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 
-from harness.cluster import CENTRAL, ClusterView, Database, Node
+from harness.cluster import ClusterView, Database, Node
 from harness.cluster.addresses import host_of, is_ip, split_list
 from harness.cluster.kube_ovn_releases import allows_blanks
 from harness.cluster.spec import ClusterSpec
@@ -25,9 +25,7 @@ _PLACEHOLDER = re.compile(r"<[^<>]*>")
 NEW = re.compile(r"<[^<>]*(?:new|新)[^<>]*>", re.IGNORECASE)
 """A placeholder for the node that a replacement brings in, or for its address."""
 _OF = re.compile(r"<\w+@([^<>]+)>")
-"""What a script has looked up about another node."""
-ANY_POD = (CENTRAL, "central")
-"""What is looked up instead of a node where it does not matter which of the pods it is."""
+"""A pod that a script has looked up, and its node."""
 
 
 def is_placeholder(text: str) -> bool:
@@ -112,8 +110,6 @@ class Binding:
 
     def name(self, text: str) -> str:
         """The name of a node, which may be meant by its address."""
-        if other := _OF.fullmatch(text):
-            text = other[1]
         if self.newcomer is not None and (text == self.new or NEW.fullmatch(text)):
             return self.newcomer.name
         if is_placeholder(text) or text in (self.own, self.node.name):
@@ -128,8 +124,6 @@ class Binding:
     def pod_node(self, text: str) -> str:
         """The node of an ovn-central pod."""
         if other := _OF.fullmatch(text):
-            if other[1] in ANY_POD:
-                raise Unbound("a pod that is looked up by its node: which of them it is can't be told")
             return self.name(other[1])
         if is_placeholder(text):
             return self.name(text)
@@ -142,10 +136,6 @@ class Binding:
 
     def address(self, text: str) -> str:
         """One address."""
-        if other := _OF.fullmatch(text):
-            node = self.view.node(self.name(other[1]))
-            assert node is not None, "name() gives nodes of the cluster"
-            return node.address
         host = host_of(text)
         if self.newcomer is not None and (NEW.fullmatch(text) or host == self.example.nodes.get(self.new)):
             return self.newcomer.address
@@ -162,10 +152,6 @@ class Binding:
         """A list of addresses. If it has all other members of the example, it becomes the list of all members of the
         cluster."""
         items = split_list(value)
-        if items and all(_OF.fullmatch(item) for item in items):
-            return tuple(self.address(item) for item in items)
-        if any(_OF.fullmatch(item) for item in items):
-            raise Unbound("all of the addresses written out, or none")
         if any(is_placeholder(item) for item in items):
             others = self._others()[1]
             if self.newcomer is not None:

@@ -16,7 +16,7 @@ from itertools import count, pairwise
 from harness.cluster import DATABASES, Database
 from harness.cluster.addresses import is_ip, split_list
 from harness.cluster.spec import ClusterSpec, ServerId
-from harness.runbook.binding import ANY_POD, Example, is_placeholder
+from harness.runbook.binding import Example, is_placeholder
 from harness.runbook.commands import Call
 from harness.runbook.sections import Section
 from harness.runbook.to_steps import target
@@ -27,6 +27,7 @@ LABELS = ("kube-ovn/role", "node-role.kubernetes.io/control-plane", "node-role.k
 USUAL = ClusterSpec()
 _EXAMPLE = dict(zip(replace(USUAL, members=9).addresses(), replace(USUAL, members=9).node_names(), strict=True))
 """Names by addresses of the documentation's cluster."""
+_NAME = re.compile(r"[a-z0-9]([-.a-z0-9]*[a-z0-9])?")
 MOST = 8
 OTHERS = 2
 """Members beside the node that a procedure is about, where nothing says how many there are."""
@@ -97,7 +98,8 @@ def cluster(section: Section, example: Example, usual: ClusterSpec, text: str, *
     lists = [_addresses(call.listed) for call in section.calls]
     listed = list(dict.fromkeys(address for one in lists for address in one))
     ids = [digits for database in DATABASES for digits in _kicked(section.calls, database)]
-    named = _named(section)
+    given = (call["node"] or "".join(re.findall(r"<\w+@(.+)>", call["pod"])) for call in section.calls)
+    named = [name for name in dict.fromkeys(given) if not is_ip(name) and _NAME.fullmatch(name)]
     if not (listed or kicked or ids or named or shown or told.addresses):
         spec = replace(usual, members=_others(section) + (section.verb != "add"), spares=1)
         node = spec.node_names()[0 if section.verb == "recover" else spec.members - (section.verb != "add")]
@@ -139,13 +141,6 @@ def _others(section: Section) -> int:
     if scaled is None:
         return USUAL.members if section.verb == "add" else OTHERS
     return min(MOST, max(1, scaled - (section.verb != "remove")))
-
-
-def _named(section: Section) -> list[str]:
-    """The nodes that the commands name, or whose pods they look up."""
-    given = [call["node"] or "".join(re.findall(r"<\w+@(.+)>", call["pod"])) for call in section.calls]
-    names = dict.fromkeys(name for name in given if name not in ("", *ANY_POD) and not is_placeholder(name))
-    return [name for name in names if not is_ip(name) and re.fullmatch(r"[a-z0-9]([-.a-z0-9]*[a-z0-9])?", name)]
 
 
 def _addresses(value: str) -> tuple[str, ...]:

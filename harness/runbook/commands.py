@@ -93,7 +93,7 @@ FORMS: tuple[Form, ...] = (
     Form(
         "rollout",
         "kubectl rollout status deployment/ovn-central -n kube-system",
-        rf"kubectl rollout status {_REF}(?: --timeout=\S+)?",
+        rf"kubectl rollout status {_REF}(?: --timeout[= ]\S+)?",
     ),
     Form("pause", "kubectl rollout pause deployment/ovn-central", rf"kubectl rollout pause {_REF}"),
     Form("resume", "kubectl rollout resume deployment/ovn-central", rf"kubectl rollout resume {_REF}"),
@@ -134,7 +134,7 @@ FORMS: tuple[Form, ...] = (
     Form(
         "unready",
         "kubectl wait -n kube-system pod/<POD> --for=condition=Ready=false --timeout=180s",
-        r"kubectl wait (?:pods?|po)[/ ](?P<pod>\S+) --for=condition=Ready=false(?: --timeout=\S+)?",
+        r"kubectl wait (?:pods?|po)[/ ](?P<pod>\S+) --for=condition=Ready=false(?: --timeout[= ]\S+)?",
     ),
     Form("sleep", "sleep 60", r"sleep (?P<seconds>\d+(?:\.\d+)?)(?P<unit>[smh]?)"),
 )

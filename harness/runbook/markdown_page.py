@@ -111,33 +111,24 @@ class _Page:
                     yield Typed(number, piece.text, aside=piece.aside or loose.ASIDE)
                 continue
             pieces = self._inside(line) if self._closing else self._outside(line, at)
-            if not pieces:
-                self._note(line, number)
+            stripped, shown = line.strip(), self._session or (self._closing and (self._prompted or self._shows))
+            if not pieces and self._last is not None and stripped and (shown or self._printed.has(stripped)):
+                self._last.output.append((number, stripped))
+            elif not pieces:
+                self._prose.append(stripped)
             for piece in pieces:
                 more = self._more(piece.text, at) if piece is pieces[-1] else []
                 at += len(more)
                 text = "\n".join([piece.text, *more])
-                self._machines = self._above("" if self._closing else line.replace(piece.text, " ")) or self._machines
+                beside = machines.named("" if self._closing else line.replace(piece.text, " "))
+                paragraph = "\n".join(self._prose).rstrip().rpartition("\n\n")[2].replace("\n", " ")
+                self._machines = beside or machines.named(paragraph) or self._machines
                 prose = " ".join(self._prose)
                 one = Typed(number, text, prose, piece.host, piece.aside, above=self._machines)
                 if not piece.aside:
                     self._last, self._prose = one, []
                     self._printed.end()
                 yield one
-
-    def _above(self, line: str) -> str:
-        """The machines that the rest of a command's own ``line``, or the paragraph above it names."""
-        paragraph = "\n".join(self._prose).rstrip().rpartition("\n\n")[2]
-        return machines.named(line) or machines.named(paragraph.replace("\n", " "))
-
-    def _note(self, line: str, number: int) -> None:
-        """A line without a command: it was printed by the last one, or is prose."""
-        stripped = line.strip()
-        shown = self._session or (self._closing and (self._prompted or self._shows))
-        if self._last is not None and stripped and (shown or self._printed.has(stripped)):
-            self._last.output.append((number, stripped))
-        else:
-            self._prose.append(stripped)
 
     def _fence(self, line: str, at: int) -> bool:
         """Whether a block begins or ends here."""
@@ -184,7 +175,12 @@ class _Page:
             return []
         if not line.strip() or (self._last is not None and self._printed.has(line)):
             return []
-        return loose.pieces(line, self._block_below(at))
+        while at < len(self._lines) and not self._lines[at].strip():
+            at += 1
+        fence = _FENCE.match(self._lines[at]) if at < len(self._lines) else None
+        closing = _CLOSING.get(fence[1], fence[1]) if fence else ""
+        inside = takewhile(lambda line: not line.strip().startswith(closing), self._lines[at + 1 :]) if fence else ()
+        return loose.pieces(line, "\n".join(inside))  # with the block below, if only blank lines stand between
 
     def _more(self, text: str, at: int) -> list[str]:
         """The lines that still belong to the command that begins with ``text``."""
@@ -201,15 +197,6 @@ class _Page:
                 break
             more.append(re.sub(r"^\s*> ?", "", line))
         return more if whole("\n".join([text, *more])) else []
-
-    def _block_below(self, at: int) -> str:
-        """The block that follows, if only blank lines stand between."""
-        while at < len(self._lines) and not self._lines[at].strip():
-            at += 1
-        fence = _FENCE.match(self._lines[at]) if at < len(self._lines) else None
-        closing = _CLOSING.get(fence[1], fence[1]) if fence else ""
-        inside = takewhile(lambda line: not line.strip().startswith(closing), self._lines[at + 1 :]) if fence else ()
-        return "\n".join(inside)
 
 
 def _is_prompted(line: str) -> bool:

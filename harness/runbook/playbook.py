@@ -101,8 +101,9 @@ def _read(text: str, numbers: Sequence[int]) -> list[Typed] | None:
 
     from harness.evidence.yaml_loader import Loader
 
+    quoted = _UNQUOTED.sub(lambda found: found[1] + "'" + found[2].replace("'", "''") + "'", text)
     try:
-        items = _value(yaml.compose(_UNQUOTED.sub(_quoted, text), Loader), numbers, count(1))
+        items = _value(yaml.compose(quoted, Loader), numbers, count(1))
     except (yaml.YAMLError, _TooLong, RecursionError) as error:
         if not _PLAY.search(text):
             return None
@@ -119,10 +120,6 @@ def _read(text: str, numbers: Sequence[int]) -> list[Typed] | None:
         return None
     return [typed for item, is_play in zip(items, plays, strict=True)
             for typed in (_play(item) if is_play else _task(item, _Play()))]  # fmt: skip
-
-
-def _quoted(found: re.Match[str]) -> str:
-    return found[1] + "'" + found[2].replace("'", "''") + "'"
 
 
 class _TooLong(Exception):

@@ -107,15 +107,14 @@ class Player(Prompt):
     def _arrive(self, folder: str) -> None:
         (place, is_pod), spec = self.places[-1], self.cluster.spec
         names = spec.node_names()[: spec.members] if EVERY in place else place.split(",")
-        nodes = [self._node_of(name, pod=is_pod) for name in names]
-        self.move([name if self.cluster.machines.named(name) else self.node for name in nodes], folder)
-
-    def _node_of(self, name: str, *, pod: bool = False) -> str:
-        if pod:
-            found = self.cluster.kube.pods.get(name.removeprefix("pod/"))
-            return (found and found.node) or self._pods.get(name, self.node)
-        machine = self.cluster.machines.at(name)
-        return machine.name if machine else self.node if name in ("", OWN) else self._filled(["ssh", name])[1]
+        nodes = []
+        for name in names:
+            pod, machine = self.cluster.kube.pods.get(name.removeprefix("pod/")), self.cluster.machines.at(name)
+            if is_pod:
+                nodes.append((pod and pod.node) or self._pods.get(name, self.node))
+            else:
+                nodes.append(machine.name if machine else self.node if name in ("", OWN) else name)
+        self.move(nodes, folder)
 
     def shell_in(self, namespace: str, name: str) -> tuple[str, Shell]:
         is_node = namespace == SHELLS_OF_NODES

@@ -26,6 +26,8 @@ class Section:
     newcomer: str = ""
 
 
+_FOR_GOOD = {"unlabel", "label", "scale", "env", "drain", "forget"}
+_RESTARTS = (("restart", CENTRAL), ("delete", CENTRAL))
 _REPLACES = re.compile(r"replac|swap|更换|替换|迁移", re.IGNORECASE)
 
 
@@ -38,7 +40,9 @@ def sections(parts: Sequence[Found], label: str, asked: str = "") -> list[Sectio
     marks = [
         (at, verb) for at, part in enumerate(parts) if isinstance(part, Call) and (verb := _direction(part, label))
     ]
-    marks = marks or [(at, "repair") for at, part in enumerate(parts) if isinstance(part, Call) and _restarts(part)]
+    for at, part in enumerate(() if marks else parts):  # servers end, and come back with their files
+        if isinstance(part, Call) and (part.verb == "pod" or (part.verb, part["name"] or part["app"]) in _RESTARTS):
+            marks.append((at, "repair"))
     if not marks:
         return []
     starts = [0]
@@ -49,7 +53,9 @@ def sections(parts: Sequence[Found], label: str, asked: str = "") -> list[Sectio
     for start, end in zip(starts, [*starts[1:], len(parts)], strict=True):
         calls = tuple(part for part in parts[start:end] if isinstance(part, Call))
         verb = next(verb for at, verb in marks if start <= at < end)
-        verb = "repair" if verb == "remove" and _comes_back(calls) else verb
+        verbs = {call.verb for call in calls if call["variable"] != "OVN_DB_IPS"}
+        if verb == "remove" and verbs & {"pod", "restart"} and not verbs & _FOR_GOOD:
+            verb = "repair"  # the server that is kicked is only to join anew
         unclear = tuple(part for part in parts[start:end] if isinstance(part, Unclear))
         found.append(Section(verb, parts[start].line, calls, unclear))
     if {one.verb for one in found} != {"remove", "add"} or asked in ("remove", "add"):
@@ -63,17 +69,6 @@ def sections(parts: Sequence[Found], label: str, asked: str = "") -> list[Sectio
     if len(new) > 1 or len(old) > 1 or old == new or (apart and asked != "replace"):
         return found
     return [Section("replace", found[0].line, calls, tuple(line for one in found for line in one.unclear), *new)]
-
-
-def _comes_back(calls: Sequence[Call]) -> bool:
-    """Whether the server that is kicked is only to join anew: its pod is restarted, and nothing else of it goes."""
-    verbs = {call.verb for call in calls if call["variable"] != "OVN_DB_IPS"}
-    return bool(verbs & {"pod", "restart"}) and not verbs & {"unlabel", "label", "scale", "env", "drain", "forget"}
-
-
-def _restarts(call: Call) -> bool:
-    """Whether it ends servers that come back with their files."""
-    return call.verb == "pod" or (call.verb, call["name"] or call["app"]) in (("restart", CENTRAL), ("delete", CENTRAL))
 
 
 def _direction(call: Call, label: str) -> str:

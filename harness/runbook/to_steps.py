@@ -72,63 +72,37 @@ class _Reader:
 
     def step(self, call: Call) -> Step:
         """Raises :class:`Unbound` for what has no meaning in the cluster at hand."""
-        made_by = {
-            **dict.fromkeys(("status", "answers", "healthy", "gone", "joined"), self._status),
-            **dict.fromkeys(("unlabel", "label"), self._label),
-            **dict.fromkeys(("drain", "forget", "cordon", "uncordon"), self._node),
-            **dict.fromkeys(("pod", "unready", "leave"), self._pod),
-            "kick": self._kick,
-            "rm": self._remove,
-            "rmfile": self._remove_file,
-            "delete": self._delete,
-            "chart": self._chart,
-        }
-        if call.verb in made_by:
-            return made_by[call.verb](call)
+        binding = self._binding
         match call.verb:
-            case "list":
-                return made.ListPods()
-            case "backup":
-                return made.Backup(Database(call["db"]))
+            case "status" | "answers" | "healthy" | "gone" | "joined":
+                return self._status(call)
+            case "kick":
+                database = Database(call["db"])
+                self._kicked[database] = binding.server(database, call["id"])
+                return made.Kick(database, self._kicked[database])
+            case "unlabel" | "label":
+                key, value = binding.view.label
+                if call["key"] != key or call["value"] not in ("", value):
+                    raise Unbound(f"the label {key}={value}")
+                node = binding.name(call["node"])
+                return made.Unlabel(node, key) if call.verb == "unlabel" else made.Label(node, key, value)
+            case "drain" | "forget":
+                return (made.Drain if call.verb == "drain" else made.DeleteNode)(*self._at(binding.name(call["node"])))
+            case "cordon" | "uncordon":
+                return made.Cordon(binding.name(call["node"]), call.verb == "cordon")
+            case "pod" | "unready" | "leave":
+                node, address = self._at(binding.pod_node(call["pod"]))
+                if call.verb == "leave":
+                    self._kicked[Database(call["db"])] = address
+                    return made.Leave(Database(call["db"]), node, address)
+                return made.DeletePod(node, address) if call.verb == "pod" else made.AwaitNotReady(node)
+            case "rm" | "rmfile":
+                return self._remove(call)
+            case "list" | "backup":
+                return made.ListPods() if call.verb == "list" else made.Backup(Database(call["db"]))
             case "sleep":
                 return made.Sleep(float(call["seconds"]) * _UNITS[call["unit"]])
         return self._workload(call)
-
-    def _kick(self, call: Call) -> Step:
-        database = Database(call["db"])
-        self._kicked[database] = self._binding.server(database, call["id"])
-        return made.Kick(database, self._kicked[database])
-
-    def _delete(self, call: Call) -> Step:
-        if call["app"] not in {workload.app for workload in self._binding.view.workloads}:
-            raise Unbound(f"an app of the cluster instead of {call['app']}")
-        return made.DeletePods(call["app"])
-
-    def _node(self, call: Call) -> Step:
-        node, address = self._at(self._binding.name(call["node"]))
-        match call.verb:
-            case "drain":
-                return made.Drain(node, address)
-            case "forget":
-                return made.DeleteNode(node, address)
-        return made.Cordon(node, call.verb == "cordon")
-
-    def _pod(self, call: Call) -> Step:
-        node, address = self._at(self._binding.pod_node(call["pod"]))
-        match call.verb:
-            case "pod":
-                return made.DeletePod(node, address)
-            case "leave":
-                self._kicked[Database(call["db"])] = address
-                return made.Leave(Database(call["db"]), node, address)
-        return made.AwaitNotReady(node)
-
-    def _chart(self, call: Call) -> Step:
-        given = call.listed
-        if re.search(r"(?<!\\),", call["value"]) and not call["value"].startswith("{"):  # helm, pkg/strvals/parser.go
-            why = "helm takes what follows a comma for the next key, and ends with: key has no value"
-            raise Unbound("a backslash before each comma, in quotes: --set 'MASTER_NODES=A\\,B'", why)
-        return made.UpgradeChart(self._binding.addresses(given, self._section.verb == "add") if given else ())
 
     def _status(self, call: Call) -> Step:
         verb, database, about = call.verb, Database(call["db"]), call["id"]
@@ -149,26 +123,19 @@ class _Reader:
             return made.ConfirmKicked(database, self._kicked[database])
         return made.ShowStatus(database) if self._kicks or not call.seen else made.CheckStatus(database)
 
-    def _label(self, call: Call) -> Step:
-        key, value = self._binding.view.label
-        if call["key"] != key or call["value"] not in ("", value):
-            raise Unbound(f"the label {key}={value}")
-        node = self._binding.name(call["node"])
-        return made.Unlabel(node, key) if call.verb == "unlabel" else made.Label(node, key, call["value"] or value)
-
     def _remove(self, call: Call) -> Step:
-        directory = self._binding.view.directory
-        if call["dir"].rstrip("/") != directory and not is_placeholder(call["dir"]):
-            raise Unbound(f"the database directory, {directory}")
-        node = self._where(call)
+        """Raises :class:`Unplaced`."""
+        directory, file = self._binding.view.directory, call["file"]
+        known = ("", INSIDE if call["pod"] else directory) if file else (directory, f"{directory}/")
+        if call["dir"] not in known and not is_placeholder(call["dir"]):
+            raise Unbound(f"{'a file in ' * bool(file)}the database directory, {directory}")
+        if not (call["pod"] or call["node"]):
+            raise Unplaced
+        node = self._binding.pod_node(call["pod"]) if call["pod"] else self._binding.name(call["node"])
+        if file:
+            return made.RemoveFile(node, directory, file)
         looks = any(database.file in call.prose for database in Database)
         return (made.CheckDirectory if call.seen and looks else made.RemoveDirectory)(node, directory)
-
-    def _where(self, call: Call) -> str:
-        """The node on which a command is typed. Raises :class:`Unplaced`."""
-        if not call["node"]:
-            raise Unplaced
-        return self._binding.name(call["node"])
 
     def _at(self, name: str) -> tuple[str, str]:
         """A node's name and address."""
@@ -176,15 +143,17 @@ class _Reader:
         assert node is not None, "the binding gives nodes of the cluster"
         return node.name, node.address
 
-    def _remove_file(self, call: Call) -> Step:
-        directory = self._binding.view.directory
-        if call["dir"] not in ("", INSIDE if call["pod"] else directory) and not is_placeholder(call["dir"]):
-            raise Unbound(f"a file in the database directory, {directory}")
-        if call["pod"]:
-            return made.RemoveFile(self._binding.pod_node(call["pod"]), directory, call["file"])
-        return made.RemoveFile(self._where(call), directory, call["file"])
-
     def _workload(self, call: Call) -> Step:
+        if call.verb == "delete":
+            if call["app"] not in {workload.app for workload in self._binding.view.workloads}:
+                raise Unbound(f"an app of the cluster instead of {call['app']}")
+            return made.DeletePods(call["app"])
+        joins = self._section.verb == "add"
+        if call.verb == "chart":
+            if re.search(r"(?<!\\),", call["value"]) and call["value"][0] != "{":  # helm, pkg/strvals/parser.go
+                why = "helm takes what follows a comma for the next key, and ends with: key has no value"
+                raise Unbound("a backslash before each comma, in quotes: --set 'MASTER_NODES=A\\,B'", why)
+            return made.UpgradeChart(self._binding.addresses(call.listed, joins) if call.listed else ())
         kind = "DaemonSet" if call["kind"].startswith(("daemon", "ds")) else "Deployment"
         name = call["name"]
         workload = self._binding.view.workload(name)
@@ -196,7 +165,6 @@ class _Reader:
             case "scale":
                 return made.Scale(name, self._count(call["count"]))
             case "env":
-                joins = self._section.verb == "add"
                 addresses = self._binding.addresses(call["value"], joins)
                 if call["variable"] not in workload.env:
                     raise Unbound(f"a variable that {workload.ref} has instead of {call['variable']}")

@@ -73,3 +73,9 @@ def test_variables_that_double_do_not_fill_the_memory(tmp_path):
     tracemalloc.stop()
     assert ("NOT-UNDERSTOOD", 13) in found
     assert most < 100 << 20
+
+
+def test_files_on_a_machine_that_the_lab_lacks_are_not_the_leavers(tmp_path):
+    (tmp_path / "a.md").write_text(f"```\n$ {UNLABEL}\nroot@elsewhere:~# rm -rf /etc/origin/ovn\n```\n")
+    ran = scripts.run(tmp_path / "a.md", ClusterSpec(), way=scripts.PLAYED)
+    assert [(one.line, one.changes) for one in ran.refused] == [(3, True)]

@@ -109,7 +109,8 @@ class QuickKubectl:
         namespace = "" if everywhere or not resource.namespaced else words.namespace
         target = Target(resource, namespace, name, "")
         if form in ("", "wide"):
-            table = self._table(target, chosen)
+            wanted, requests = _wanted(chosen, TABLE), self._requests
+            table = requests.one(resource, self._one(target), wanted) if name else requests.listed(target, wanted)
             if not table["rows"]:
                 where = f" in {namespace} namespace." if namespace else ""
                 return Answer(0, err=f"No resources found{where}\n".encode())
@@ -150,12 +151,6 @@ class QuickKubectl:
     def _listed(self, target: Target, chosen: Mapping[str, str]) -> list[dict[str, Any]]:
         wanted = _wanted(chosen)
         return [one for one in self._objects.listed(target.resource, target.namespace) if wanted.chosen(one)]
-
-    def _table(self, target: Target, chosen: Mapping[str, str]) -> dict[str, Any]:
-        wanted = _wanted(chosen, TABLE)
-        if target.name:
-            return self._requests.one(target.resource, self._one(target), wanted)
-        return self._requests.listed(target, wanted)
 
     # -- in containers ----------------------------------------------------------------------------------------------
 

@@ -19,7 +19,9 @@ WIDTH, GAP = 6, 3
 def lines(table: Object, *, wide: bool, heads: bool, spaces: bool) -> str:
     """A Table of the API server, lined up; ``spaces``: with a column of namespaces."""
     columns = [number for number, one in enumerate(table["columnDefinitions"]) if wide or not one["priority"]]
-    rows = [[_cell(row["cells"][number]) for number in columns] for row in table["rows"]]
+    rows = [[str(row["cells"][number]) for number in columns] for row in table["rows"]]
+    if not all(cell.isprintable() for row in rows for cell in row):
+        raise Unsure
     if heads:
         rows.insert(0, [table["columnDefinitions"][number]["name"].upper() for number in columns])
     if spaces:
@@ -28,13 +30,6 @@ def lines(table: Object, *, wide: bool, heads: bool, spaces: bool) -> str:
     widths = [max(WIDTH, GAP + max(map(len, column))) for column in zip(*rows, strict=True)]
     padded = ([*map(str.ljust, row[:-1], widths), row[-1]] for row in rows)
     return "".join(f"{''.join(row)}\n" for row in padded)
-
-
-def _cell(value: object) -> str:
-    text = str(value)
-    if not text.isprintable():
-        raise Unsure
-    return text
 
 
 def full_name(resource: Resource, name: str) -> str:
