@@ -161,13 +161,12 @@ def _read_or_run(
     if runs and (source.files or source.backend == "sim") and (book or not programs.to_fill_in(content)):
         from harness.commands import as_is, twin
 
-        base = twin.lab_of(context, source)
-        if book and not source.files:
-            view = bound[0][1]
-            base = replace(runbook.like(view, node), versions=view.versions, begin=base.begin)
         arguments = arguments or (node,) * bool(node and re.search(rb"\$\{?1\b", content))
-        subject = Subject(file, "run", "script", file, 1, content, base=base, arguments=arguments)
         try:
+            base = twin.lab_of(context, source)
+            if book:
+                base = _small(base, bound[0][1], f"{content.decode(errors='replace')} {node}")
+            subject = Subject(file, "run", "script", file, 1, content, base=base, arguments=arguments)
             ran, more = as_is.linted(subject, book)
             kept = [one for one in found if book and one.rule != UNTRIED]  # the run has tried these lines
             return [ran], sorted([*kept, *more], key=lambda one: one.line)
@@ -177,6 +176,16 @@ def _read_or_run(
     if unread is not None:
         raise unread
     return books, found
+
+
+def _small(asked: ClusterSpec, view: ClusterView, text: str) -> ClusterSpec:
+    """The lab of lint's run: the cluster of ``view``; of the user's own without the many nodes that play no part."""
+    like = runbook.like(view, text)
+    if not asked.nodes:
+        return replace(like, versions=view.versions, begin=asked.begin)
+    kept = {*asked.node_names()[: asked.members], *like.node_names(), *asked.down, *(node for _, node in asked.begin)}
+    nodes = tuple(one for one in asked.nodes if one[0] in kept)
+    return replace(asked, nodes=nodes, spares=len(nodes) - asked.members)
 
 
 def _bound(
