@@ -111,8 +111,9 @@ def ssh() -> None:
         os.dup2(os.open(os.devnull, os.O_RDONLY), 0)
     while words and words[0].startswith("-"):
         del words[: 2 if re.fullmatch("-[BbcDEeFIiJLlmOopQRSWw]", words[0]) else 1]
-    if not words or not (words[1:] or SPEED):
+    if not words:
         sys.exit("usage: ssh [USER@]NODE COMMAND")
+    words += [] if words[1:] or SPEED else ["sh"]  # it reads a here-document
     program, node = os.environ["OVNSWAP_LAB_KUBECTL"] if SPEED else "kubectl", words[0].rpartition("@")[2]
     on_nodes = [program, "exec", "-n", "ovnswap-nodes"]
     if "ANSIBLE_INVENTORY" in os.environ:
