@@ -192,6 +192,20 @@ def test_growth_is_shared_by_size_and_rounded() -> None:
 # -- 4: wrong orders -------------------------------------------------------------------------------------------------
 
 
+def test_env_before_scale_with_the_leaver_longest_ready_ends_with_its_pod_pending() -> None:
+    lab = central("CAB")
+    unlabel(lab, "C")
+    lab.set_ips("new")
+    lab.clock.run(200)
+    assert lab.deleted_nodes() == "BAC"
+    assert lab.nodes_of("new") == "-AB"
+    assert lab.cluster.rollout_status("deploy", "ovn-central")[1].endswith("2 of 3 updated replicas are available...")
+    lab.cluster.scale("ovn-central", 2)
+    assert lab.wait_rolled() < 1
+    assert lab.deleted_nodes() == "BAC-"
+    assert not any(pod.terminating for pod in lab.pods())
+
+
 def deadlock() -> Lab:
     """Env before scale, the leaver most recently Ready: its replacement is Pending, A and B keep the old template."""
     lab = central("ABC")
