@@ -51,7 +51,7 @@ class Mending:
                 return
             first = self.left[0]
             away = first.id == "majority-away" or any("/dev/tcp/" in line for line in first.commands)
-            if away and self._by_hand(first):
+            if (away or "reach each other" in first.todo) and self._by_hand(first):
                 continue
             if first.todo.startswith("wait") and waited[first.id] < PATIENCE:
                 waited[first.id] += 1
