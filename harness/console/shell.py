@@ -481,6 +481,8 @@ class Shell:
         for clause in (node, *(one for one in node.children if one.type in ("elif_clause", "else_clause"))):
             inner = [one for one in clause.children if one.type not in ("elif_clause", "else_clause")]
             then = next((at for at, one in enumerate(inner) if one.type == "then"), 0)
+            if not any(one.is_named and one.type != "comment" for one in inner[then:]):
+                raise Unknown("if without a command: syntax error")
             if await self._holds(inner[:then], streams):
                 return await self._all(inner[then:], streams)
         return 0
@@ -491,8 +493,8 @@ class Shell:
         counted = re.match(r"for *\(\((.*?);(.*?);(.*?)\)\)", grammar.source(node), re.DOTALL)
         given, has_list = node.children_by_field_name("value"), any(one.type == "in" for one in node.children)
         values = await words.fields(given) if has_list else [*self.parameters]
-        if kind == "select":
-            raise Unknown("select: this shell does not have that")
+        if kind == "select" or not _parts(_field(node, "body")):
+            raise Unknown("select, or a loop without a command: this shell does not have that")
         for turn in range(LONGEST_LOOP):
             try:
                 with self._with(loops=self.loops + 1):

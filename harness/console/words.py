@@ -94,6 +94,8 @@ class Words:
         text, kind = grammar.source(node), node.type
         if kind in ("raw_string", "ansi_c_string"):
             return _QUOTES + (text[1:-1] if kind == "raw_string" else unescaped(text[2:-1])).translate(_PLAIN)
+        if re.match(r"\$\d\w", text) and kind == "simple_expansion":  # $1_db is $1, and then _db
+            return await self.of(f'"${{{text[1]}}}"' if quoted else f"${{{text[1]}}}") + text[2:]
         if kind in ("simple_expansion", "expansion"):
             values = await self._parameter(text[1:] if kind == "simple_expansion" else text[2:-1])
         elif kind in ("command_substitution", "process_substitution"):
