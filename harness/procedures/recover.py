@@ -211,6 +211,7 @@ def _loss(view: ClusterView, database: Database, copies: Iterable[DatabaseCopy],
     have = {one.server_id: view.name_at(listed[one.server_id]) == one.node for one in same if not one.is_kept}
     missing = tuple((server, host) for server, host in listed.items() if server not in have)
     left, needed = sum(have.values()), majority(len(listed))
+    same = same or tuple(held)  # only copies of servers that were kicked are left
     return Loss(database, same, missing, left, needed, left < needed or view.leader(database) is not None)
 
 

@@ -26,7 +26,7 @@ EACH_RUN, AT_NIGHT, PART = 30, 2_000, 100
 
 def parts() -> list[range]:
     if os.environ.get("OVN_SAMPLE") != "all":
-        return [range(EACH_RUN), range(30160, 30161), range(51081, 51082)]
+        return [range(EACH_RUN), range(591, 592), range(30160, 30161), range(51081, 51082)]
     return [range(first, first + PART) for first in range(0, AT_NIGHT, PART)]
 
 
