@@ -78,8 +78,9 @@ def _check(
     if source.is_cluster:
         with cluster.opened(source.options) as executor:
             checks = _on_the_cluster(executor)
-            found = ClusterSnapshot(looked_at(executor), cluster.words(executor))
-            made = _planned(found.view, asked, plan, executor.files, executor.installation.uid)
+            view, files = looked_at(executor)
+            found, uid = ClusterSnapshot(view, cluster.words(executor)), executor.installation.uid
+            made = _planned(view, asked, plan, lambda node: files.get(node) or executor.files(node), uid)
     else:
         found, checks = look(source), []
         made = _planned(found.view, asked, plan, (found.files or {}).get)

@@ -7,9 +7,10 @@ from pathlib import Path
 from types import MappingProxyType
 from typing import TYPE_CHECKING, Any
 
-from harness.cluster import ClusterView, run_record
-from harness.cluster.database_copy import with_backups
+from harness.cluster import DATABASES, ClusterView, NodeFiles, run_record
+from harness.cluster.database_copy import ahead, all_copies, with_backups
 from harness.cluster.run_record import DONE, RUNNING, STOPPED, RunRecord
+from harness.commands import cluster
 from harness.errors import BadInput, NothingToDo, OvnswapError, PlanStale
 from harness.procedures.wanted import Wanted, make
 from harness.report.overview import Change
@@ -52,11 +53,15 @@ def ways_on(record: RunRecord) -> str:
     return f"ovnswap resume goes on{back}"
 
 
-def looked_at(executor: KubernetesExecutor) -> ClusterView:
-    """The cluster, with the backups that it remembers."""
+def looked_at(executor: KubernetesExecutor) -> tuple[ClusterView, dict[str, NodeFiles]]:
+    """The cluster with the backups that it remembers, and the files on its nodes."""
     from harness.executors.kube import lease
 
-    return with_backups(executor.view(), lease.look(executor.api, executor.installation.namespace)[1])
+    view = executor.view()
+    files = cluster.files(executor, view)
+    if any(ahead(view, database, all_copies(view, files)) for database in DATABASES):
+        view = executor.view()  # a file has the writes since the first look, too
+    return with_backups(view, lease.look(executor.api, executor.installation.namespace)[1]), files
 
 
 def change_on(executor: KubernetesExecutor, view: ClusterView) -> Change | None:

@@ -61,10 +61,10 @@ def look(source: ClusterSource, *, partly: bool = False, whole: bool = True) -> 
         from harness.commands.past_runs import change_on, looked_at  # loads the runner
 
         with cluster.opened(source.options) as real:
-            view = looked_at(real)
+            view, files = looked_at(real)
             check_names(view)
             change = change_on(real, view)
-            return ClusterSnapshot(view, cluster.words(real), cluster.files(real, view), change=change)
+            return ClusterSnapshot(view, cluster.words(real), files, change=change)
     from harness.commands import labs  # loads the simulator
 
     with labs.opened(source) as lab:

@@ -14,7 +14,7 @@ from harness.commands.help_text import SectionCommand
 from harness.commands.option_values import ClusterOptions
 from harness.commands.options import cluster_options, details_option, output_options
 from harness.commands.output import check_writable, write
-from harness.commands.past_runs import change_on, describe, ways_on
+from harness.commands.past_runs import change_on, describe, looked_at, ways_on
 from harness.commands.same_cluster import completed
 from harness.errors import ExitCode
 from harness.procedures.ways_out import diagnose
@@ -39,9 +39,9 @@ def verify(context: click.Context, /, form: str | None, path: Path | None, detai
     with cluster.opened(ClusterOptions.of(context.params)) as executor:
         from harness.executors.kube import lease
 
-        view = executor.view()
+        view, files = looked_at(executor)
         runs = lease.look(executor.api, executor.installation.namespace)[1]
-        last, files = runs[-1] if runs else None, cluster.files(executor, view)
+        last = runs[-1] if runs else None
         if last is None:
             checks = [Check("RUN", OK, "this cluster remembers no run"), *diagnose(view, files)]
         elif last.state == DONE:

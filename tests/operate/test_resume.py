@@ -237,8 +237,9 @@ def test_a_run_with_nothing_left_to_do_does_not_end_well_on_a_broken_cluster(
     assert f"ovnswap plan repair {THIRD}" in operators.type("status").stdout
 
 
+@pytest.mark.parametrize("command", ["apply", "status", "check"])
 def test_writes_between_the_look_and_the_files_make_no_last_copy(
-    operators: Operators, monkeypatch: pytest.MonkeyPatch
+    command: str, operators: Operators, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """A server answers too late for one look. Its file is read seconds later, and has entries that the look lacks."""
     lab, answer = operators.lab, operators.lab.status_text
@@ -246,6 +247,7 @@ def test_writes_between_the_look_and_the_files_make_no_last_copy(
     silent = {(Database.SB, OLD)}
     monkeypatch.setattr(lab, "status_text", lambda *asked: Reply(142, "") if asked in silent else answer(*asked))
     operators.before("files", lambda: (silent.clear(), lab.sleep(3.0)))
-    result = operators.type("apply", "remove", OLD, "--yes", "--until", "back up nb")
+    words = {"apply": ("remove", OLD, "--yes", "--until", "back up nb"), "status": (), "check": ("remove", OLD)}
+    result = operators.type(command, *words[command])
     assert "LAST-COPY" not in result.output
-    assert result.exit_code == ExitCode.STOPPED_SAFE, result.output
+    assert result.exit_code == (ExitCode.STOPPED_SAFE if command == "apply" else 0), result.output
