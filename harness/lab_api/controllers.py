@@ -357,14 +357,19 @@ def run(
             refused=tuple(str(act) for _, act in lab.server.access.refused),
             began=start,
             left_out=tuple(running.left_out) if running else (),
-            webhooks=tuple(
-                f"{kind} {one['metadata']['name']}"
-                for kind in WITH_WEBHOOKS
-                for one in lab.cluster.kube.store.list(kind)
-                if one.get("webhooks") or (one.get("spec", {}).get("conversion") or {}).get("webhook")
-            ),
+            webhooks=_webhooks(lab),
             happened=tuple(lab.books.infrastructure.happened),
         )
+
+
+def _webhooks(lab: Stage) -> tuple[str, ...]:
+    """The objects that name a webhook, which a lab never calls."""
+    return tuple(
+        f"{kind} {one['metadata']['name']}"
+        for kind in WITH_WEBHOOKS
+        for one in lab.cluster.kube.store.list(kind)
+        if one.get("webhooks") or (one.get("spec", {}).get("conversion") or {}).get("webhook")
+    )
 
 
 def _reasons(lab: Stage, changes: Sequence[Asked], died: Sequence[int], *, calm: float, over: bool) -> Iterator[Reason]:
