@@ -34,6 +34,10 @@ class Endless(Unknown):
     """A script has used up its turns or its :data:`WORK`."""
 
 
+class TooLong(Endless):
+    """A value has grown beyond :data:`LONGEST`. The script may be right: nobody knows what it does from there on."""
+
+
 class LoopControl(Unknown):
     """``break`` or ``continue`` was called, for so many ``loops``."""
 
@@ -125,7 +129,7 @@ class Watcher:
         """Count a step that makes ``size`` characters, or a value of that ``length``."""
         self.work -= size + STEP
         if max(size, length) > LONGEST:
-            raise Endless(f"a value of more than {LONGEST >> 10} KiB")
+            raise TooLong(f"a value of more than {LONGEST >> 10} KiB")
         if self.work < 0:
             raise Endless("a loop that does not end")
 

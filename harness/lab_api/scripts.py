@@ -23,7 +23,7 @@ from harness.cluster.spec import ClusterSpec
 from harness.console.changes import Changes
 from harness.console.containers import Called
 from harness.console.requests import Asked
-from harness.console.shell import Endless, Unknown
+from harness.console.shell import Endless, TooLong, Unknown
 from harness.console.times import Over, PlayedTimes, Times
 from harness.errors import BadInput, WaitTimeout
 from harness.executors.ovsdb import run_directories
@@ -266,6 +266,8 @@ def run(
             times.until, times.stopped = watched.longest, watched.is_over
             try:
                 code = player.play(parts, arguments)
+            except TooLong as long:
+                raise BadInput(f"{path}:{player.line}: {long} can't be played", todo="keep it in a file") from None
             except (Over, Endless):
                 pass
             except Unknown as unknown:

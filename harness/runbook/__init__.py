@@ -151,6 +151,8 @@ def read(
     if not any(map(tools.reaches_cluster, typed)):
         if as_it_is(name, text) and tools.reaches_cluster(re.sub(r"(?m)^\s*#.*$", "", text)):
             raise BadInput(f"{name} is a program, and can't be read", todo=as_it_is(name, text).removeprefix("; or "))
+        if unclear and tools.reaches_cluster(text):  # the play has ended before it came to them
+            raise _not_understood(name, unclear)
         what = "has no commands of kubectl or OVN" if typed else "has no commands"
         todo = "name a page or a script with commands; docs/runbooks.md has what is understood"
         raise BadInput(f"{name} is no runbook: it {what}", todo=todo)

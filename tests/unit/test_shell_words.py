@@ -78,7 +78,12 @@ def test_a_variable_that_doubles_does_not_fill_the_memory(line: str, tmp_path: P
     script.write_text(
         "\n".join(["#!/bin/bash", "a=0123456789", *[line] * 20, f"kubectl label node {LEAVER} kube-ovn/role-"])
     )
-    assert "a value of at most 128 KiB" in ovnswap("lint", str(script)).stdout
+    page = tmp_path / "double.md"
+    page.write_text(f"```sh\n{script.read_text().partition(chr(10))[2]}\n```\n")
+    for path in (script, page):
+        result = ovnswap("lint", str(path))
+        assert result.exit_code == 2
+        assert re.search(rf"{path.name}:\d+: .*a value of more than 4096 KiB", result.output), result.output
 
 
 def test_a_long_text_is_read_as_it_stands(tmp_path: Path) -> None:
