@@ -58,7 +58,7 @@ within() {
   child=$!
   (
     sleep "$seconds" >/dev/null 2>&1 &
-    trap 'kill $!' TERM
+    trap 'kill $! 2>/dev/null' TERM
     wait $! && kill "$child" && echo "no answer within $seconds s" >&2
   ) >/dev/null &
   guard=$!
