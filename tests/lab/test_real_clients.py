@@ -89,8 +89,9 @@ CONTROLLERS = {
 pytestmark = real_kubernetes.needed
 
 
-@pytest.fixture(scope="module")
+@pytest.fixture
 def lab(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Lab]:
+    """One for each test: the labs of one process share a folder, and the first that ends removes it."""
     with opened(tmp_path_factory.mktemp("lab")) as found:
         yield found
 

@@ -113,7 +113,8 @@ class Terminal:
             if "^C" in seen:
                 self._interrupted.set()
             if seen.endswith(PROMPT):
-                for node, line in re.findall(r"On ([a-z0-9.-]+),(?: [^:\r\n]*,)? type: +([^\r\n]+)", seen):
+                asked = r"(?<!['\"])On ([a-z0-9.-]+),(?: [^:\r\n]*,)? type: +([^\r\n]+)"  # in quotes: a paste's echo
+                for node, line in re.findall(asked, seen):
                     on_node(self.lab, node, line)
                 go -= 1
                 typed = b"go\n" if go >= 0 else b"\x03"
