@@ -279,7 +279,7 @@ def answers_leader(leader: MemberStatus, entry: ServerEntry) -> bool:
 def _likely(witness: MemberStatus, entry: ServerEntry, leader: str) -> MemberStatus:
     """The status that the server of ``entry`` would most likely print while ``leader`` leads. Its ``server_id`` has
     only the four known digits."""
-    leads = entry.nickname == leader
+    leads = entry.nickname == leader and not witness.is_leader  # two servers may have the same four digits
     return MemberStatus(
         nickname=entry.nickname,
         database=witness.database,

@@ -127,3 +127,10 @@ def test_members_of_long_ago_are_not_expected_in_node_ips() -> None:
 def test_the_namespace_is_that_of_the_command_that_asked() -> None:
     asked = "$ kubectl -n net exec deploy/ovn-central -- ovn-appctl -t ovnnb_db.ctl cluster/status OVN_Northbound\n"
     assert look(asked + LEADER).namespace == "net"
+
+
+def test_a_follower_with_the_four_digits_of_its_leader_is_no_leader() -> None:
+    own = SIDS[Database.NB]
+    leader = look(LEADER).leaders(Database.NB)[0][1].nickname
+    twin = next(sid for sid in own.values() if sid != leader)
+    assert len(look(LEADER.replace(twin, leader), POD_TABLE).leaders(Database.NB)) == 1
