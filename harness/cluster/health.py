@@ -91,9 +91,22 @@ def is_down(view: ClusterView, host: str) -> bool:
     return not any(host in running_hosts(view, db) for db in DATABASES) or (node is not None and not node.ready)
 
 
-def leader_problems(view: ClusterView, database: Database) -> list[str]:
-    """Why no change may be asked of the leader now; empty if it may."""
+def rivals(view: ClusterView, database: Database) -> list[tuple[str, MemberStatus]]:
+    """Servers that were elected in the leader's own term, too. Neither steps down, the followers name the one that they
+    heard last (ovsdb/raft.c, ``raft_update_leader``), and the logs differ in entries that raft takes for equal."""
+    pair = view.leader(database)
+    if pair is None or not pair[1].own_term_committed or view.leader_is_derived(database):
+        return []
+    others = (one for one in view.leaders(database) if one is not pair)
+    return [one for one in others if (one[1].cluster_id, one[1].term) == (pair[1].cluster_id, pair[1].term)]
+
+
+def leader_problems(view: ClusterView, database: Database, ignore: Iterable[str] = ()) -> list[str]:
+    """Why no change may be asked of the leader now; empty if it may. :func:`rivals` on the hosts ``ignore`` are none."""
     leaders = [pair for pair in view.leaders(database) if not is_foreign(view, database, pair[1])]
+    if len(leaders) > 1:
+        going = [pair for pair in rivals(view, database) if host_of(pair[1].address) in ignore]
+        leaders = [pair for pair in leaders if pair not in going]
     if not leaders:
         return [f"{database} has no leader"]
     if len(leaders) > 1:
@@ -153,7 +166,8 @@ def server_problems(view: ClusterView, database: Database, entry: ServerEntry, l
         return [f"{database} server {entry.sid4} at {host} is about to stop: its pod is being deleted"]
     if status.cluster_id != leader.cluster_id:
         return [f"{database} server {entry.sid4} at {host} belongs to another cluster ({status.cluster_id})"]
-    if not status.is_leader and status.leader != leader.nickname:
+    is_astray = not status.is_leader and status.leader != leader.nickname
+    if is_astray and all(status.leader != rival.nickname for _, rival in rivals(view, database)):
         return [f"{database} server {entry.sid4} at {host} does not follow the leader {leader.nickname}"]
     if {s.sid4 for s in status.servers} != {s.sid4 for s in leader.servers}:
         return [f"{database} server {entry.sid4} at {host} does not know the leader's configuration yet"]
@@ -205,11 +219,11 @@ def problems(
 ) -> list[str]:
     """Everything that is not in order in one database; servers on the hosts ``ignore`` may be in any state, and the
     hosts ``ghosts`` may have the id of an old server beside the one that runs."""
-    found = leader_problems(view, database)
+    skipped = frozenset(ignore)
+    found = leader_problems(view, database, skipped)
     pair = view.leader(database)
     if pair is None or view.leader_is_derived(database):
         return found
-    skipped = frozenset(ignore)
     found += duplicate_problems(view, database, ghosts)
     found += foreign_problems(view, database, skipped)
     for entry in pair[1].servers:

@@ -473,12 +473,15 @@ class ClusterView:
         return found
 
     def leader(self, database: Database) -> tuple[str, MemberStatus] | None:
-        """The self-declared leader of the highest term in :meth:`cluster_id`, or None."""
+        """The self-declared leader of the highest term in :meth:`cluster_id`, or None. Of two in one term it is the one
+        that has committed more, or else has the longer log."""
         found = self.leaders(database)
         if found:
             cluster = self.cluster_id(database)
             found = tuple(pair for pair in found if pair[1].cluster_id in (None, cluster))
-        return max(found, key=lambda pair: pair[1].term) if found else None
+        if len(found) < 2:
+            return found[0] if found else None
+        return max(found, key=lambda one: (one[1].term, one[1].log_end - one[1].uncommitted, one[1].log_end))
 
     def leader_is_derived(self, database: Database) -> bool:
         """Whether the leader was not asked and is known only from what another server says. Then nothing is known of

@@ -34,7 +34,7 @@ def raft(view: ClusterView, ignore: Iterable[str] = ()) -> list[Check]:
         name = database.value
         leader = [
             _disorder("LEADER", problem, (), name, _leader_todo(view, database))
-            for problem in health.leader_problems(view, database)
+            for problem in health.leader_problems(view, database, skipped)
         ]
         checks += leader or [Check("LEADER", OK, f"{name} has one leader, with an entry of its own term committed")]
         led = view.leader(database) is not None

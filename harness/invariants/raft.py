@@ -27,7 +27,7 @@ class ElectionSafety(Property):
 
     def on_status(self, view: ClusterView) -> None:
         for database in DATABASES:
-            for _, status in view.leaders(database):
+            for status in (one for _, one in view.leaders(database) if one.server_id not in self.world.rivals):
                 first = self._led.setdefault((database, status.cluster_id, status.term), status.server_id)
                 if first != status.server_id:
                     self._twice(database, status.term, first, status.server_id)

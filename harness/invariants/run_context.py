@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field
 
-from harness.cluster import DATABASES, ClusterView, Database
+from harness.cluster import DATABASES, ClusterView, Database, health
 from harness.invariants.ghost_state import GhostState
 
 AFTERMATH = 180.0
@@ -62,6 +62,8 @@ class RunContext:
     divided: frozenset[str] = frozenset()
     """Ids of all clusters of a database that had several at the beginning. A recovery keeps one and gives the others
     up."""
+    rivals: frozenset[str] = frozenset()
+    """Ids of servers that led at the beginning beside the leader, in its term."""
     set_aside: Callable[[Database, frozenset[str]], Mapping[str, frozenset[str]]] | None = None
     """Gives the rows of these clusters that lie in renamed files, by file; None where files can't be read."""
     last_copies: dict[Database, frozenset[str]] = field(default_factory=dict)
@@ -98,3 +100,8 @@ class RunContext:
     def excuse(self, at: float) -> None:
         """Excuse losses in the time after ``at``, the moment of a fault."""
         self.excused_until = max(self.excused_until, at + AFTERMATH)
+
+    def begins_with(self, view: ClusterView) -> None:
+        """Note what is wrong before the procedure does anything."""
+        self.strangers, self.divided = strangers(view), divided(view)
+        self.rivals = frozenset(one.server_id for database in DATABASES for _, one in health.rivals(view, database))

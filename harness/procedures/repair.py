@@ -208,8 +208,10 @@ def listing(view: ClusterView, hosts: tuple[str, ...]) -> list[Step]:
 
 
 def _other_cluster(view: ClusterView, database: Database, node: Node) -> bool:
-    """Whether the server on ``node`` has founded a cluster of its own, or belongs to such a one: clients may have
-    written to it."""
+    """Whether the server on ``node`` has founded a cluster of its own, belongs to such a one, or is a second leader:
+    clients may have written to it."""
+    if node.name in dict(health.rivals(view, database)):
+        return True
     status = dict(view.statuses(database)).get(node.name)
     return status is not None and health.is_foreign(view, database, status) and not health.is_joining(status)
 

@@ -13,7 +13,6 @@ from harness.cluster.forecast import Forecast
 from harness.errors import BadInput, NothingToDo
 from harness.executor import LabExecutor, WaitTimeout
 from harness.invariants import CATALOGUE, EndState, Grade, Monitor, RunContext, Violation
-from harness.invariants.run_context import divided, strangers
 from harness.procedures.plan import Plan
 from harness.procedures.wanted import Wanted
 from harness.rehearsal import partial_heal
@@ -66,7 +65,7 @@ class Oracle:
             waived=case.wanted.accept_stall,
             forgiven=frozenset(_addresses(view, (*case.spec.down, *(node for _, node in case.spec.begin)))),
         )
-        self.world.strangers, self.world.divided = strangers(view), divided(view)
+        self.world.begins_with(view)
         self.world.set_aside = getattr(lab, "rows_aside", None)
         self.world.last_copies = last_copies(lab, view)
         self.world.copies = getattr(lab, "copies", None)

@@ -19,7 +19,6 @@ from harness.executor import Capability, LabExecutor, Reply
 from harness.invariants import CATALOGUE, Act, Ending, EndState, Monitor, Property, RunContext
 from harness.invariants.mutations import CHANGES, OPERATOR
 from harness.invariants.procedure import WorstMargin
-from harness.invariants.run_context import divided, strangers
 from harness.procedures.plan import Plan
 from harness.procedures.wanted import Wanted
 from harness.runner.executor_wrapper import Action, ExecutorWrapper
@@ -230,7 +229,8 @@ class JudgedSession(Session):
     def begin(self, view: ClusterView) -> None:
         """Keep what the cluster is like before anything is done."""
         world = self.monitor.world
-        self.before, world.strangers, world.divided = view, strangers(view), divided(view)
+        self.before = view
+        world.begins_with(view)
         world.set_aside = getattr(self.inner, "rows_aside", None)
         world.last_copies, world.copies = last_copies(self.inner, view), getattr(self.inner, "copies", None)
 

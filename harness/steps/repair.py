@@ -52,6 +52,8 @@ def runs_well(view: ClusterView, database: Database, host: str) -> MemberStatus 
     status = next((s for _, s in view.statuses(database) if host_of(s.address) == host), None)
     if status is None or health.is_foreign(view, database, status) or status.storage not in (None, "ok"):
         return None
+    if status.is_leader and any(status == rival for _, rival in health.rivals(view, database)):
+        return None
     adding = {one.sid4 for one in pair[1].adding} | {entry.sid4 for entry in pair[1].servers if entry.phase}
     if status.server_id[:4] in adding:
         return status

@@ -294,6 +294,7 @@ BITES: dict[str, Callable[[], Situation]] = {
     "no-answer": lambda: (errors(errors(crashing(healthy(3)), NB, DOWN), SB, DOWN), {}),
     "leader-not-asked": lambda: (derived(healthy(3).view(), NB, A), {}),
     "leader-alone": lambda: (not_asked(heard(healthy(3), A, **JUST_CUT).view(), NB, B, C), {}),
+    "two-leaders": lambda: seen(healthy(3).tell(NB, B, role="leader", leader="self", uncommitted=1)),
     "standalone-database": lambda: (errors(healthy(3).view(), NB, "unknown cluster"), {}),
     "unsupported-mode": lambda: seen(
         healthy(3).put_workload("ovn-central", unsupported=("one replica", "no raft", "-"))
@@ -358,6 +359,7 @@ LOOK_ALIKES: dict[str, tuple[Callable[[], Situation], str]] = {
     "no-answer": (lambda: (errors(errors(healthy(3).view(), NB, ALONE), SB, ALONE), {}), "standalone-database"),
     "leader-not-asked": (lambda: (derived(healthy(3).view(), NB, C), {}), ""),
     "leader-alone": (lambda: (not_asked(heard(healthy(5), A, **JUST_CUT).view(), NB, B, C), {}), "ALIVE"),
+    "two-leaders": (lambda: seen(healthy(3).two_leaders(NB, B)), "LEADER"),
     "standalone-database": (lambda: seen(healthy(3).crash(C)), "ALIVE"),
     "unsupported-mode": (lambda: seen(healthy(3).set_env("ovn-central", "DB_CLUSTER_ADDR", "")), ""),
     "inconsistent-data": (lambda: seen(healthy(3).tell(SB, C, storage="ok")), ""),

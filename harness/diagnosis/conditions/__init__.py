@@ -18,7 +18,7 @@ from harness.diagnosis.conditions import (
 
 CATALOGUE: tuple[Condition, ...] = (
     *(outside.LAST, between.CHANGED, majority.LOST, outside.SECOND_CLUSTER),
-    *(majority.AWAY, majority.NO_ANSWER, majority.NOT_ASKED, majority.ALONE),
+    *(majority.AWAY, majority.NO_ANSWER, majority.NOT_ASKED, majority.ALONE, majority.RIVAL),
     *(installation.STANDALONE, installation.UNSUPPORTED),
     *(storage.REPLACED, storage.INCONSISTENT, storage.DISK_FULL, storage.DAMAGED, dropped.CONDITION),
     *(outside.ONE_DATABASE, outside.JOINING, tls.OFF, tls.ROTATION, tls.SWITCHED, majority.LEADER, of_plans.GHOST),

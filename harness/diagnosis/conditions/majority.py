@@ -184,6 +184,25 @@ def _is_unheard(server: Server, leader: MemberStatus) -> bool:
 ALONE = Condition(id="leader-alone", find=_leader_alone, explains=("LEADER", "ALIVE"))
 
 
+def _two_leaders(view: ClusterView, files: Files) -> Iterator[Check]:
+    """A finding for each server that leads beside the leader, in its term."""
+    for database in DATABASES:
+        for node, status in health.rivals(view, database):
+            yield Seen(
+                f"{node} is a second leader of {database} in term {status.term}, and its log is not the longer one",
+                "neither steps down, and clients write to either; a restart leaves their logs different",
+                evidence=tuple(
+                    f"{database} status of {name}: Role: {one.role}, Leader: {one.leader}, Term: {one.term}"
+                    for name, one in view.statuses(database)
+                ),
+                hosts=(host_of(status.address),),
+                databases=(database.value,),
+            )
+
+
+RIVAL = Condition(id="two-leaders", find=_two_leaders)
+
+
 def _no_leader(view: ClusterView, files: Files) -> Iterator[Check]:
     """The refusals of the plans' check with the same name, unless another condition gives the reason."""
     for check in refused(plan_checks.raft(view), "LEADER"):
@@ -201,11 +220,13 @@ def _no_leader(view: ClusterView, files: Files) -> Iterator[Check]:
 
 
 def _is_told(view: ClusterView, database: Database) -> bool:
-    """Whether another condition explains why there is no leader, or what the leader is adding."""
+    """Whether another condition explains why there is no leader, or two, or what the leader is adding."""
     pair = view.leader(database)
     if pair is None:
         found = why(view, database)
         return is_untold(view, database) or (found is not None and found.reason is not Reason.ELECTION)
+    if health.rivals(view, database):
+        return True
     return pair[1].own_term_committed and not pair[1].removing and any(one.phase for one in joiners(view, database))
 
 
