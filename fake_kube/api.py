@@ -250,6 +250,8 @@ class Api:
     def fail_pod(self, pod: Pod, reason: str) -> None:
         pod.phase = Phase.FAILED
         pod.pod_reason = reason
+        if pod.reason == "CrashLoopBackOff":  # nothing waits to be started any more
+            pod.reason = reason
         self.report(pod)
         self.event("Failed", f"{pod.name}: {reason or 'deleted'}")
         self.tell(pod, Change.UPDATED)
