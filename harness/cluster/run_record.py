@@ -115,9 +115,10 @@ def unfinished(records: Iterable[RunRecord]) -> RunRecord | None:
 
 
 def put(records: Iterable[RunRecord], new: RunRecord) -> tuple[RunRecord, ...]:
-    """With ``new``, in the place of its earlier state. It takes over what earlier runs left of the same nodes."""
+    """With ``new``, in the place of its earlier state. It takes over what earlier runs left of the same nodes, also
+    of nodes that a recovery calls gone."""
     kept = []
-    nodes = {new.node, new.spare} - {""}
+    nodes = {new.node, new.spare, *new.gone} - {""}
     for record in records:
         if record.run_id == new.run_id:
             continue

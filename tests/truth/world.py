@@ -18,7 +18,7 @@ from harness.cluster import CENTRAL, DATABASES, Report, health, run_record
 from harness.cluster.addresses import split_list
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.spec import ClusterSpec
-from harness.commands import operate
+from harness.commands import operate, run_options
 from harness.commands import plan as plan_command
 from harness.executors import kube
 from harness.executors.kube import discovery, lease, node_directory, ovsdb_commands, pod_exec
@@ -140,6 +140,14 @@ class World:
             (kube_executor, "POLL", 6.0),
         ):
             patch.setattr(module, name, seconds)  # seldom writes and looks will do here, and cost less
+        runs: list[run_options.Run] = []  # all commands are of one process here, and many of one second
+
+        def run_id(run: run_options.Run, backend: str) -> str:
+            if not runs or runs[-1] is not run:
+                runs.append(run)
+            return f"{backend}-{run.stamp}{len(runs)}"
+
+        patch.setattr(run_options.Run, "run_id", run_id)
         self.lab = Lab(spec, Tape(seed=seed))
         self.folder = folder
         self.runs: tuple[Any, ...] = ()
