@@ -102,7 +102,7 @@ def rivals(view: ClusterView, database: Database) -> list[tuple[str, MemberStatu
 
 
 def leader_problems(view: ClusterView, database: Database, ignore: Iterable[str] = ()) -> list[str]:
-    """Why no change may be asked of the leader now; empty if it may. :func:`rivals` on the hosts ``ignore`` are none."""
+    """Why no change may be asked of the leader now; empty if it may. Rivals on the hosts ``ignore`` don't count."""
     leaders = [pair for pair in view.leaders(database) if not is_foreign(view, database, pair[1])]
     if len(leaders) > 1:
         going = [pair for pair in rivals(view, database) if host_of(pair[1].address) in ignore]

@@ -18,6 +18,7 @@ from harness.errors import OvnswapError
 from harness.procedures.no_copy import LOOKS
 from harness.procedures.plan import Plan
 from harness.procedures.wanted import Look, Wanted, make
+from harness.util.shell import word
 
 DOES = {
     "repair": "let its servers start anew with a copy from the others",
@@ -64,8 +65,11 @@ def plan_for(wanted: Wanted, view: ClusterView, look: Look) -> Plan:
     if not plan.refusals:
         return plan
     ways, mended = WaysOut(view, look), replace(wanted, mend=True)
-    plain, whole = (f"ovnswap apply {words} compares" for words in (wanted.subject, wanted.typed))
-    checks = [ways.told(replace(check, todo=check.todo.replace(plain, whole))) for check in plan.checks]
+    # The plan that is asked for compares the files of its own newcomer, and another one may be refused.
+    own = re.escape(word(wanted.spare or wanted.node))
+    plain = re.compile(rf"(?<=ovnswap apply )(?:repair|readdress) {own}(?= compares)")
+    whole = (lambda _: wanted.typed) if wanted.verb in ("add", "replace", "repair", "readdress") else r"\g<0>"
+    checks = [ways.told(replace(check, todo=plain.sub(whole, check.todo))) for check in plan.checks]
     if not wanted.mend and ways.grants(mended):
         at = next(number for number, check in enumerate(checks) if check.verdict == REFUSED)
         offer = f"{checks[at].todo}; or, if nobody else changes the cluster now: ovnswap plan {mended.typed}"
@@ -78,7 +82,7 @@ class WaysOut:
     over, so that they are not put back."""
 
     def __init__(self, view: ClusterView, look: Look, *, begun: bool = False) -> None:
-        self._begun = begun
+        self._begun, self._seen = begun, view
         free = spares(view)
         self._spare = free[0].name if len(free) == 1 else SPARE.name
         likes = next((node.labels for node in view.labelled()), {})
@@ -94,6 +98,8 @@ class WaysOut:
         found = self._way(check, set())
         if not found.todo and self._begun:  # the run's lists only stay while something else helps
             found = replace(found, todo=SET_LISTS if (typed := lists.typed(self._view, ())) else "", commands=typed)
+        elif self._begun and _ONLY_START.fullmatch(found.todo):
+            found = WaysOut(self._seen, self._look).told(check)
         if found.todo and not (self._view.unknown and found.todo.endswith(LOOKS)):
             return replace(check, todo=found.todo, commands=found.commands)
         pods = {node.name: self._view.central_pod(node.name) for node in self._nodes(check)}
