@@ -117,7 +117,7 @@ def recover(view: ClusterView, gone: tuple[str, ...], copy: str, look: Look) -> 
     # A recovery that was cut off has made its new clusters, and the other nodes of NODE_IPS have yet to join.
     is_founded = _is_stopped(view) and all(len(loss.best.members) == 1 < len(view.node_ips) for loss in found)
     if not lost and not is_founded:
-        return _started_again(view, found)
+        return _started_again(view, found, copies)
     if any(view.name_at(dict(loss.best.members).get(loss.best.server_id, "")) != loss.best.node for loss in lost):
         found = lost = [replace(loss, is_lost=True) for loss in found]  # none of that node's servers can run again
     if _is_stopped(view):  # what was stopped is started again, whether it is lost or not
@@ -245,9 +245,10 @@ def _chosen(view: ClusterView, lost: list[Loss], copy: str, asked: str) -> Node:
     """The node from which everything is built anew. Raises :class:`BadInput` where no single one will do."""
     if copy:
         node = lookup.node(view, copy)
-        without = [str(loss.database) for loss in lost if loss.on(node.name) is None]
-        if without:
-            raise BadInput(f"{copy} has no copy of {' and '.join(without)}", todo=f"--copy {lost[0].best.node}")
+        if without := [loss for loss in lost if loss.on(node.name) is None]:
+            names, other = " and ".join(str(loss.database) for loss in without), f"--copy {without[0].best.node}"
+            first = f"{names} first: ovnswap plan {asked.replace(f'--copy {word(copy)}', other)}"
+            raise BadInput(f"{copy} has no copy of {names}", todo=other if len(without) == len(lost) else first)
         return node
     for held in lost[0].copies:
         rivals = [(loss, loss.on(held.node)) for loss in lost]
@@ -303,44 +304,55 @@ def _runs(view: ClusterView, host: str) -> bool:
     return node is not None and node.ready
 
 
-def _started_again(view: ClusterView, found: list[Loss]) -> Plan:
+def _kicked(view: ClusterView, found: list[Loss], copies: Iterable[DatabaseCopy]) -> list[tuple[Database, Node]]:
+    """Members of one database with a file of the other one, which has kicked them. Their pods end again and again, and
+    take along a server that the majority needs. A file that may have rows which the others lack does not count."""
+    members = {db: {host_of(one.address) for one in health.members(view, db)} for db in DATABASES}
+    members |= {loss.database: {host for _, host in loss.best.members} for loss in found}
+    needed = {host for loss in found for host in members[loss.database]}
+    best = {loss.database: loss.best for loss in found}  # for the others, ahead() has compared with the leader
+    used = ((one, best.get(one.database, one)) for one in copies if one.members and not one.is_kept)
+    older = (one for one, other in used if one.cluster_id == other.cluster_id and one.commit <= other.index)
+    held = ((one.database, view.node(one.node)) for one in older)
+    return [(db, node) for db, node in held if node and node.ready and node.address in needed - members[db]]
+
+
+def _started_again(view: ClusterView, found: list[Loss], copies: Iterable[DatabaseCopy]) -> Plan:
     """Nothing is lost: a leader is elected as soon as the members run that are left. Where ovn-central is stopped, as a
-    recovery that was cut off leaves it, or Kubernetes' lists keep members from running, it starts as the copies have
-    it: also with the labels and addresses of members that are down."""
+    recovery that was cut off leaves it, or Kubernetes' lists or a kicked server keep members from running, it starts as
+    the copies have it: also with the labels and addresses of members that are down."""
     seen = [
         f"{loss.database}: {loss.left} of {len(loss.best.members)} members have their copies, {loss.needed} needed"
         for loss in found
     ]
     target = lookup.target(lookup.node(view, found[0].best.node))
-    hosts = dict.fromkeys([target.address, *(host for loss in found for _, host in loss.best.members)])
+    hosts = [*dict.fromkeys([target.address, *(host for loss in found for _, host in loss.best.members)])]
+    if kicked := _kicked(view, found, copies):  # the first of NODE_IPS founds a cluster where it has no file
+        hosts += sorted(health.all_member_hosts(view).difference(hosts))
+        hosts.sort(key=lambda host: 2 * any(node.address == host for _, node in kicked) + (not _runs(view, host)))
     pods = (pod for pod in view.pods_of(CENTRAL) if pod.active and view.knows(Fact.NODE_IPS))
     placed = {pod.address for pod in pods if pod.address in split_list(pod.env.get("NODE_IPS", ""))}
     kept_out = not view.unknown and any(_runs(view, host) and host not in placed for host in hosts)
-    if not (_is_stopped(view) or (kept_out and len(found) == len(DATABASES))):
+    if not (_is_stopped(view) or kicked or (kept_out and len(found) == len(DATABASES))):
         why = "nothing is lost: a leader is elected as soon as they run and reach each other"
         checks = [Check("MAJORITY", REFUSED, one, why, "ovnswap status says what keeps them from it") for one in seen]
         return Plan("guarded", "recover", None, target, (), "", (), tuple(checks))
     down = tuple(host for host in hosts if not _runs(view, host))
     missing = tuple(dict.fromkeys([*down, *(host for loss in found for _, host in loss.missing)]))
     members = [node for host in hosts if (node := view.node_at(host)) is not None]
-    typed: list[Step] = [] if _is_stopped(view) else [steps.StopCentral(tuple(db.value for db in DATABASES), ())]
+    leaderless = () if kicked else tuple(db.value for db in DATABASES)  # with a kicked server leaders come and go
+    typed: list[Step] = [] if _is_stopped(view) else [steps.StopCentral(leaderless, ())]
     typed += listing(view, tuple(hosts))
+    typed += [steps.SetOldAside(database, node.name, node.address, view.directory) for database, node in kicked]
     typed += [steps.Unlabel(node.name, view.label[0]) for node in view.labelled() if node.address not in hosts]
     typed += [steps.Label(node.name, *view.label) for node in members if node not in view.labelled()]
     typed += [steps.Scale(CENTRAL, len(hosts)), steps.AwaitInOrder(missing), *tell_clients(view, tuple(hosts))]
     gone = " and ".join(map(view.name_at, missing))
     notes = (f"{gone} stays a member: afterwards ovnswap status says how to replace it",) if missing else ()
     order = "enough members have their copies: they only have to be started"
-    return Plan(
-        "guarded",
-        "recover",
-        None,
-        target,
-        tuple(typed),
-        order,
-        notes,
-        tuple(Check("MAJORITY", OK, one) for one in seen),
-    )
+    order += "".join(f"; {node.name}, which {database} has kicked, joins it anew" for database, node in kicked)
+    checks = [Check("MAJORITY", OK, one) for one in seen]
+    return Plan("guarded", "recover", None, target, tuple(typed), order, notes, tuple(checks))
 
 
 def _plan(
@@ -509,6 +521,9 @@ def _finish(view: ClusterView, gone: tuple[str, ...], further: Further, copy: st
         lists = {pod.node: split_list(pod.env.get("NODE_IPS", "")) for pod in view.pods_of(CENTRAL) if pod.active}
         nodes = [node for node in nodes if node.address in (lists.get(node.name) or listed)]
     converted = _converted(view, nodes, further, files)
+    placed = len(after) - sum(view.central_pod(node.name) is None for node in nodes)
+    if converted and lookup.central(view).replicas < placed:  # or a member without a pod gets the one that is restarted
+        converted.insert(0, steps.Scale(CENTRAL, placed))
     outside = [node for node in view.nodes if node.name in given_up and node not in nodes]
     converted += [
         steps.SetAside(db, node.name, node.address, view.directory, True) for node in outside for db in further
@@ -558,16 +573,19 @@ def _converted(view: ClusterView, nodes: list[Node], further: Further, files: Fi
         there = files[node.name].names if node.name in files else None  # a run that was cut off may have renamed them
         served = [db for db, one in old.items() if one is not None and not health.is_joining(one)]
         typed += [steps.Backup(db, node.name) for db in served if there is None or db.file in there]
-        typed += [steps.RemoveStale(db, node.name, node.address) for db in old if stale_entries(view, db, node.address)]
+        down, stale = _out_of_order(view, node), [db for db in old if stale_entries(view, db, node.address)]
+        typed += [steps.RemoveStale(db, node.name, node.address, down) for db in stale]
         typed += [steps.SetAside(db, node.name, node.address, view.directory, db in old) for db in anew]
-        later = (*(other.address for other in turns[number:]), *_doubled(view, node))
+        later = (*(other.address for other in turns[number:]), *down)
         typed.append(steps.RestartPod(node.name, node.address, tuple(db.value for db in anew), later))
     return typed
 
 
-def _doubled(view: ClusterView, node: Node) -> tuple[str, ...]:
-    """Other members that have a dead id beside their own. Its repair waits until ``node`` is back."""
-    return tuple(sorted({host for db in DATABASES for host in health.doubled_hosts(view, db)} - {node.address}))
+def _out_of_order(view: ClusterView, node: Node) -> tuple[str, ...]:
+    """Other members that do not run, or have a dead id beside their own. Their repair waits until ``node`` is back."""
+    doubled = {host for db in DATABASES for host in health.doubled_hosts(view, db)}
+    silent = {host for host in health.all_member_hosts(view) if health.is_down(view, host)}
+    return tuple(sorted((doubled | silent) - {node.address}))
 
 
 def _of_other_clusters(view: ClusterView, node: Node, further: Further) -> dict[Database, MemberStatus | None]:
@@ -586,7 +604,10 @@ def _joined(view: ClusterView, after: tuple[str, ...], nodes: list[Node]) -> lis
     run = [node for node in nodes if view.central_pod(node.name) is not None]
     typed: list[Step] = []
     for node in run:
-        typed += [steps.Label(node.name, *view.label), steps.AwaitVoter(node.name, node.address, _doubled(view, node))]
+        typed += [
+            steps.Label(node.name, *view.label),
+            steps.AwaitVoter(node.name, node.address, _out_of_order(view, node)),
+        ]
     come = [node for node in nodes if node not in run]
     for number, node in enumerate(come, start=len(after) - len(come) + 1):
         typed += [steps.SetOldAside(db, node.name, node.address, view.directory, True) for db in DATABASES]

@@ -21,7 +21,7 @@ from harness.procedures.recover import recover
 from harness.procedures.wanted import Wanted, make
 from harness.rehearsal.beginnings import begin
 from harness.runner.runner import run
-from harness.steps import Backup, FoundCluster
+from harness.steps import Backup, FoundCluster, SetOldAside
 from harness.tape import Tape
 
 A, B, C = "kube-ovn-control-plane", "kube-ovn-control-plane2", "kube-ovn-control-plane3"
@@ -314,3 +314,23 @@ def test_members_with_new_addresses_can_not_run_and_their_copies_count(moved):
     assert done.exit_code == 0, done.output
     assert "no acknowledged row is lost" in done.stdout
     assert "end:     in order" in done.stdout
+
+
+@pytest.mark.parametrize(("commit", "is_set_aside"), [(8, True), (156, False)])
+def test_a_kicked_server_that_keeps_its_pod_from_running_joins_anew_unless_it_has_more(commit, is_set_aside):
+    """B is down, and C's pod ends again and again, as nb has kicked its server."""
+    view = replace(healthy(3).view(), reports=())
+    hosts = [(f"000{number}", view.node(name).address) for number, name in enumerate((A, B, C))]
+
+    def files(name, own, nb):
+        sb = DatabaseCopy(Database.SB, Database.SB.file, "b" * 8, own, 3, 9, 9, tuple(hosts))
+        copies = (DatabaseCopy(Database.NB, Database.NB.file, "a" * 8, own, *nb), sb)
+        return NodeFiles(name, tuple(copy.name for copy in copies), copies=copies)
+
+    found = {
+        A: files(A, "0000", (5, 9, 9, tuple(hosts[:1]))),
+        C: files(C, "0002", (3, commit, commit, tuple(hosts))),
+    }
+    plan = recover(view, (), "", found.get)
+    aside = [(step.database, step.node) for step in plan.steps if isinstance(step, SetOldAside)]
+    assert aside == [(Database.NB, C)] * is_set_aside
