@@ -102,3 +102,23 @@ def test_a_lock_is_released_by_its_run_id_only(real) -> None:
 def test_a_run_that_has_ended_locks_nobody_out(real) -> None:
     real.close()
     assert lease.read(real.api, real.installation.namespace) is None
+
+
+@pytest.mark.parametrize("arrives", [True, False])
+def test_a_lock_is_had_though_the_first_answer_is_lost(real, other, arrives: bool) -> None:
+    """Otherwise both runs end: one with an error, the other at the Lease that the first has left behind."""
+    real.close()
+    second, lost = other(), []
+    ask = second.api.request
+
+    def request(api, method, *words, **options):
+        if method.startswith("replace") and not lost:
+            lost.append(arrives and ask(api, method, *words, **options))
+            raise Failure(504, "the server was unable to return a response in the time allotted", sent=True)
+        return ask(api, method, *words, **options)
+
+    second.api.request = request
+    assert second.acquire("run-2") is None, "nobody has left it behind"
+    second.may_change()
+    with pytest.raises(Locked, match="run run-2"):
+        other().acquire("run-3")

@@ -163,10 +163,13 @@ class Lock:
         Raises :class:`Locked`, which names the holder, if it is held.
         """
         self._since = _micro(self._api.server_now())
-        for _ in range(5):
+        before, sent = None, False
+        for left in reversed(range(5)):
             item = self._api.find("leases", "read_namespaced_lease", NAME, self._namespace)
-            before = _holder(item, self._api)
-            if before is not None and (before.at_work or (not _dead(before) and self._is_renewed(before))):
+            holder = _holder(item, self._api)
+            ours = sent and holder is not None and holder.run_id == self.run_id  # only the answer was lost
+            before = before if ours else holder
+            if before and not ours and (before.at_work or (not _dead(before) and self._is_renewed(before))):
                 before = before if before.live else replace(before, age=0.0)  # its clock is another one
                 raise Locked(
                     f"somebody else works on this cluster: {before.words()}",
@@ -175,9 +178,11 @@ class Lock:
                 )
             self.runs = _runs(item)
             try:
-                self._write(item, taken_over=True)
+                self._write(item, taken_over=not ours)
             except Failure as failure:
-                if failure.status == 409:
+                sent |= failure.sent
+                if failure.status == 409 or (failure.passing and left):
+                    self._api.sleep(PAUSE)
                     continue
                 raise self._api.explain(failure, "take the lock (a Lease)") from None
             threading.Thread(target=self._keep, name="lease", daemon=True).start()
