@@ -3,6 +3,7 @@
 # ruff: noqa: F811
 from __future__ import annotations
 
+from contextlib import nullcontext
 from datetime import timedelta
 
 import pytest
@@ -122,3 +123,15 @@ def test_a_lock_is_had_though_the_first_answer_is_lost(real, other, arrives: boo
     second.may_change()
     with pytest.raises(Locked, match="run run-2"):
         other().acquire("run-3")
+
+
+@pytest.mark.parametrize(
+    ("notes", "taken"),
+    [({}, True), ({"pids": None}, True), ({"pids": "pid:[4026532777]"}, False), ({"host": "elsewhere"}, False)],
+    ids=["here", "of an earlier release", "in a container with the host's name", "on another machine"],
+)
+def test_a_process_is_taken_for_dead_only_where_it_could_be_seen(lab, real, other, notes, taken: bool) -> None:
+    notes = {f"ovnswap/{key}": value for key, value in (notes | {"pid": str(2**22 + 1)}).items()}
+    lab.kube.store.patch("Lease", "kube-system", lease.NAME, {"metadata": {"annotations": notes}})
+    with nullcontext() if taken else pytest.raises(Locked, match="run this-run"):
+        assert other().acquire("run-2").run_id == "this-run"

@@ -19,6 +19,7 @@ from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime
+from pathlib import Path
 
 from harness.cluster import run_record
 from harness.cluster.kube_objects import moment
@@ -42,7 +43,7 @@ _STOP = _PREFIX + "stop"
 @dataclass(frozen=True, slots=True)
 class Holder:
     """The holder of the Lease. ``age``: seconds since the last renewal, if all clocks agree; ``ttl``: for how long that
-    counts."""
+    counts; ``pids``: where ``pid`` is valid, as :func:`_pids` says it."""
 
     run_id: str
     who: str
@@ -52,6 +53,7 @@ class Holder:
     since: str
     age: float
     ttl: int
+    pids: str = ""
 
     @property
     def live(self) -> bool:
@@ -205,7 +207,7 @@ class Lock:
         """Create the Lease, or replace the version ``item``. Raises :class:`Failure`: 409 if somebody was faster."""
         began = _elapsed()  # the machine may sleep before it reads the answer
         facts = {"run-id": self.run_id, "host": socket.gethostname(), "pid": str(os.getpid()), "who": _who()}
-        notes = {_PREFIX + key: value for key, value in (facts | {"step": self.step}).items()}
+        notes = {_PREFIX + key: value for key, value in (facts | {"pids": _pids(), "step": self.step}).items()}
         if self.runs:
             own = self.run_id, run_record.RUNNING
             runs = (replace(one, step=self._step) if (one.run_id, one.state) == own else one for one in self.runs)
@@ -300,6 +302,7 @@ def _holder(item: Object | None, api: Api) -> Holder | None:
         since=f"{datetime.fromtimestamp(moment(spec.get('acquireTime')) or renewed, UTC):%Y-%m-%dT%H:%M:%SZ}",
         age=api.server_now().timestamp() - renewed,
         ttl=int(spec.get("leaseDurationSeconds") or TTL),
+        pids=notes.get("pids", ""),
     )
 
 
@@ -318,9 +321,17 @@ def _elapsed() -> float:
     return time.monotonic() if clock is None else time.clock_gettime(clock)
 
 
+def _pids() -> str:
+    """Names the processes that this one can see: containers on the host's network have the host's name, and process
+    ids of their own (pid_namespaces(7)). "" without Linux's /proc."""
+    with suppress(OSError):
+        return f"{Path('/proc/sys/kernel/random/boot_id').read_text().strip()} {os.readlink('/proc/self/ns/pid')}"
+    return ""
+
+
 def _dead(holder: Holder) -> bool:
     """Whether the holder was a process of this machine that has ended, so that its Lease can be taken at once."""
-    if holder.host != socket.gethostname() or holder.pid <= 0:
+    if holder.host != socket.gethostname() or holder.pids not in ("", _pids()) or holder.pid <= 0:
         return False
     try:
         os.kill(holder.pid, 0)
