@@ -13,6 +13,7 @@ import json
 import re
 import threading
 from collections.abc import Callable, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, replace
 
 from harness.cluster import DATABASES, ClusterView, Database
@@ -120,28 +121,27 @@ class ClusterWrites(ExecutorWrapper):
     def remove_key(self) -> list[str]:
         """Take the key away; gives the command that does it by hand for each database that did not take the change.
         The run that has taken over the lock counts there now."""
-        try:
-            self._may_write()
-        except OvnswapError:
-            return []
-        touched = [database for database in DATABASES if self._writes[database]]
+        touched = [database for database in DATABASES if self._writes[database]] if self._has_lock() else []
         return [
             f"kubectl ko {database}ctl remove {database.value.upper()}_Global . external_ids {KEY}"
             for database in touched
             if not any(self._put(database, pod, None) for pod in self._pods(database).values())
         ]
 
+    def _has_lock(self) -> bool:
+        with suppress(OvnswapError):
+            self._may_write()
+            return True
+        return False
+
     def _write(self, database: Database, interval: float) -> None:
-        """Count until the end, or until the lock is lost."""
+        """Count until the end. No write begins while the lock is in doubt, for no database would let it wait."""
         writes, tries = self._writes[database], 0
         while not self._ending.is_set():
-            writes.append(Write(database, str(len(writes) + 1), self.now(), None))
-            while writes[-1].acknowledged is None and not self._ending.is_set():
-                pods = [*self._pods(database).values()]
-                try:
-                    self._may_write()
-                except OvnswapError:
-                    return
+            if self._has_lock():
+                writes.append(Write(database, str(len(writes) + 1), self.now(), None))
+            while writes and writes[-1].acknowledged is None and not self._ending.is_set():
+                pods = [*self._pods(database).values()] if self._has_lock() else []
                 if pods and self._put(database, pods[tries % len(pods)], f"{self._run_id} {writes[-1].row}"):
                     writes[-1] = replace(writes[-1], acknowledged=self.now())
                 else:

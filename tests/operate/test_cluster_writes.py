@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import subprocess
+import threading
 from collections.abc import Sequence
 
 import pytest
@@ -145,3 +146,24 @@ def test_an_old_northd_rests_between_two_writes(monkeypatch: pytest.MonkeyPatch)
     writes.stop()
     lab.close()
     assert waits == [60.0, 60.0]
+
+
+def test_writes_go_on_when_the_lock_can_be_renewed_again(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Otherwise one write would seem to wait from then on, and ``--max-stall`` would stop the run."""
+    monkeypatch.setattr(cluster_writes, "SELDOM", 0.001)
+    lab, doubts, written = executors.create("sim", ClusterSpec()), iter([True] * 3), threading.Event()
+
+    def may_write() -> None:
+        if next(doubts, False):
+            raise StepFailed("the lock can't be renewed")
+
+    def run(_pod: str, command: Sequence[str], _seconds: float) -> Reply:
+        if all(writes.history().acknowledged(database) for database in DATABASES):
+            written.set()
+        return Reply(0, "")
+
+    writes = ClusterWrites(lab, "kube-1", run, may_write)
+    writes.start()
+    assert written.wait(20)
+    writes.stop()
+    lab.close()
