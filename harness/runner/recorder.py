@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import asdict, replace
 
-from harness.cluster import DATABASES, ClusterView, Database, MemberStatus, health
+from harness.cluster import DATABASES, ClusterView, Database, health
 from harness.cluster.addresses import host_of
 from harness.cluster.client_history import History
 from harness.cluster.forecast import Standing
@@ -27,8 +27,8 @@ class Recorder:
     def __init__(self, note: Callable[..., None] | None = None) -> None:
         self._note = note or (lambda _event, **_values: None)
         self._began: float | None = None
-        self._at = 0.0
-        self._view: ClusterView | None = None
+        self.view: ClusterView | None = None
+        """The latest look."""
         self._hosts: dict[str, str] = {}
         self._seen: dict[tuple[Database, str], list[Seen]] = {}
         self._margins: dict[Database, list[Margin]] = {database: [] for database in DATABASES}
@@ -44,13 +44,17 @@ class Recorder:
         """A look at the cluster: the leader, the followers, the configuration that each server believes in, and which
         servers may fail."""
         self._began = view.at if self._began is None else self._began
-        self._at, self._view = view.at, view
+        self.view = view
         self._hosts.update((node.name, node.address) for node in view.nodes)
         for database in DATABASES:
             told = dict(view.statuses(database))
             before = [node for known, node in self._seen if known is database]
             for node in dict.fromkeys((*before, *told)):
-                lane, now = self._seen.setdefault((database, node), []), _seen(view.at, told.get(node))
+                lane, now = self._seen.setdefault((database, node), []), Seen(view.at, "")
+                if (status := told.get(node)) is not None:
+                    role = status.role if status.is_member else status.status.split()[0]
+                    listed = tuple(sorted(host_of(entry.address) for entry in status.servers))
+                    now = Seen(view.at, role, status.term, status.server_id[:4], listed)
                 if not lane or replace(lane[-1], at=view.at) != now:
                     lane.append(now)
                     where = {"database": database.value, "node": node, "host": self._hosts.get(node, "")}
@@ -65,7 +69,7 @@ class Recorder:
         """A step began, ended, or was skipped."""
         self._total = progress.total
         if progress.kind == "started":
-            commands = progress.step.commands(self._view) if self._view is not None else ()
+            commands = progress.step.commands(self.view) if self.view is not None else ()
             step = type(progress.step).__name__
             self._steps.append(RecordedStep(progress.number, progress.step.title, commands, progress.at, step=step))
         elif progress.kind in ("done", "skipped", "failed") and self._steps:
@@ -82,11 +86,6 @@ class Recorder:
     def overheard(self, letter: Letter) -> None:
         """A message between two servers."""
         self._letters.append(letter)
-
-    @property
-    def view(self) -> ClusterView | None:
-        """The latest look."""
-        return self._view
 
     @property
     def steps(self) -> tuple[RecordedStep, ...]:
@@ -107,7 +106,7 @@ class Recorder:
             verdict=verdict,
             reasons=reasons,
             began=self._began or 0.0,
-            ended=max([self._at, *([history.stopped] if history is not None else [])]),
+            ended=max(self.view.at if self.view else 0.0, history.stopped if history is not None else 0.0),
             attempts=tuple(self._attempts),
             lanes=tuple(sorted(lanes, key=lambda lane: (lane.database.value, lane.node))),
             margins={database: tuple(margins) for database, margins in self._margins.items()},
@@ -120,12 +119,3 @@ class Recorder:
         nearest = sorted(self._letters, key=lambda letter: abs(letter.at - focus))[:LETTERS]
         near = [one for number, one in enumerate(nearest) if number < FEW or abs(one.at - focus) <= AROUND]
         return replace(whole, letters=tuple(sorted(near, key=lambda letter: letter.at)))
-
-
-def _seen(at: float, status: MemberStatus | None) -> Seen:
-    """What one server says of itself, as far as a timeline shows it."""
-    if status is None:
-        return Seen(at, "")
-    role = status.role if status.is_member else status.status.split()[0]
-    members = tuple(sorted(host_of(entry.address) for entry in status.servers))
-    return Seen(at, role, status.term, status.server_id[:4], members)

@@ -151,7 +151,15 @@ class Runner:
                     self._executor.sleep(self._pace.between)
         except KeyboardInterrupt:
             self._hold()
-            raise self._interrupted() from None
+            last = next((o.step for o in reversed(self._outcomes) if not o.step.read_only), None)
+            why = ""  # the cluster can be left as it is
+            if self._begun is not None:
+                why = f"step {self._begun.title!r} was begun and is not done: do not leave it like this"
+            elif last is not None and not last.safe_point:
+                why = f"step {last.title!r} is half of a change: do not leave it like this"
+            self._note("interrupted", after=len(self._outcomes), safe=not why)
+            seen = f"stopped after step {len(self._outcomes)} of {len(self._plan.steps)}"
+            raise Interrupted(seen, why=why, todo=self._ways_on()) from None
         except OvnswapError as error:
             self._note("stopped", error=type(error).__name__, seen=error.seen, why=error.why, todo=error.todo)
             self._hold()
@@ -268,19 +276,6 @@ class Runner:
                 first = WaysOut(view, lambda _node: None).told(finding.check).brief
                 return f"{first}; then run the same command again: it goes on from here"
         return GO_ON
-
-    def _interrupted(self) -> Interrupted:
-        """The error for an interrupted run. It says whether the cluster can be left as it is: not during a step, nor
-        after one that is no safe point."""
-        last = next((o.step for o in reversed(self._outcomes) if not o.step.read_only), None)
-        why = ""
-        if self._begun is not None:
-            why = f"step {self._begun.title!r} was begun and is not done: do not leave it like this"
-        elif last is not None and not last.safe_point:
-            why = f"step {last.title!r} is half of a change: do not leave it like this"
-        self._note("interrupted", after=len(self._outcomes), safe=not why)
-        seen = f"stopped after step {len(self._outcomes)} of {len(self._plan.steps)}"
-        return Interrupted(seen, why=why, todo=self._ways_on())
 
     def _ways_on(self) -> str:
         """What to type after a run that somebody has stopped; "" if it has changed nothing."""

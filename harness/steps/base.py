@@ -12,6 +12,7 @@ from enum import Enum
 from typing import Any, ClassVar
 
 from harness.cluster import ClusterView, Database, NodeFiles
+from harness.cluster.addresses import host_of
 from harness.cluster.forecast import Forecast, Impact
 from harness.errors import StepFailed
 from harness.executor import Executor, Reply
@@ -44,13 +45,8 @@ class Phase(Enum):
     RECOVER = "recover", "put back what is lost; servers start from it"
     CLEAN_UP = "clean up", "tell the clients, look again"
 
-    @property
-    def title(self) -> str:
-        return self.value[0]
-
-    @property
-    def purpose(self) -> str:
-        return self.value[1]
+    def __init__(self, title: str, purpose: str) -> None:
+        self.title, self.purpose = title, purpose
 
 
 Touched = tuple[frozenset[str], frozenset[str]]
@@ -194,6 +190,18 @@ class Goal(Step):
 
     def satisfied(self, view: ClusterView) -> bool:
         return self.pending(view) is None
+
+
+class Removal(Step):
+    """A step that takes the server at ``address`` out of ``database``."""
+
+    database: Database
+    address: str
+    phase = Phase.KICK
+
+    def impact(self, forecast: Forecast) -> Impact:
+        after = forecast.removed(self.database, host_of(self.address))
+        return Impact(after, after)
 
 
 def later(default: Any) -> Any:

@@ -16,7 +16,7 @@ from harness.cluster.quorum import majority
 from harness.errors import StepFailed
 from harness.executor import Capability, Executor, NodeCommands, Reply, WaitTimeout
 from harness.steps import lines
-from harness.steps.base import Phase, Step
+from harness.steps.base import Removal, Step
 from harness.steps.foreseen import with_central
 from harness.util.shell import clean, word
 
@@ -141,7 +141,7 @@ class DeleteNode(Step):
 
 
 @dataclass(frozen=True)
-class Leave(Step):
+class Leave(Removal):
     """``ovn-appctl cluster/leave`` on the server at ``address`` itself: it asks the others to remove it."""
 
     database: Database
@@ -151,7 +151,6 @@ class Leave(Step):
     heading = "{0.address} leaves {0.database}"
     undone = "a server that has left can't come back with its id: wipe its directory and let it join as a new one"
     done = "{0.address} is in the list of {0.database} no more"
-    phase = Phase.KICK
 
     def commands(self, view: ClusterView) -> tuple[str, ...]:
         leave = f"ovn-appctl -t {self.database.control} cluster/leave {self.database.schema}"
@@ -162,10 +161,6 @@ class Leave(Step):
         if report.status is None:
             raise StepFailed(f"{self.title}: {report.error}", todo=f"kubectl ko {self.database} kick <ID>")
         return executor.kick(self.database, self.node, report.status.server_id)
-
-    def impact(self, forecast: Forecast) -> Impact:
-        after = forecast.removed(self.database, self.address)
-        return Impact(after, after)
 
 
 @dataclass(frozen=True)

@@ -92,8 +92,7 @@ class RestartOutdated(Goal):
         return next((f"pod {pod.name} is not Ready" for pod in pods if on_live_node(view, pod) and not pod.ready), None)
 
     def act(self, executor: Executor, view: ClusterView) -> None:
-        workload = view.workload(self.workload)
-        if workload is None:
+        if (workload := view.workload(self.workload)) is None:
             return
         if workload.strategy == "RollingUpdate":
             self._watch(executor)
@@ -241,12 +240,10 @@ class MoveMonitor(Step):
 
     node: str
     heading = "move kube-ovn-monitor off {0.node}"
+    line = "kubectl delete pod -n {1.namespace} -l app=kube-ovn-monitor --field-selector spec.nodeName={0.node}"
+    line += " --wait=false"
     ends_itself = True
     done = "no pod of kube-ovn-monitor is on {0.node}"
-
-    def commands(self, view: ClusterView) -> tuple[str, ...]:
-        there = f"-l app={MONITOR} --field-selector spec.nodeName={word(self.node)}"
-        return (f"kubectl delete pod -n {word(view.namespace)} {there} --wait=false",)
 
     def _there(self, view: ClusterView) -> list[str]:
         return [pod.name for pod in view.pods_of(MONITOR) if pod.node == self.node and pod.active]

@@ -46,13 +46,9 @@ def labelled_status(view: ClusterView, database: Database) -> MemberStatus | Non
 
 def _run(executor: Executor, database: Database, command: Callable[[str], Reply]) -> Reply:
     """``command`` on the node of the pod that the plugin finds."""
-
-    def look() -> Pod | None:
-        return labelled_pod(executor.view(), database)
-
     try:
         tries = TRIES if plugin_waits(executor.view().versions.kube_ovn) else 1
-        pod = executor.wait(look, tries - 1, f"pods labelled as leader of nb, sb and northd (for {database})")
+        pod = executor.wait(lambda: labelled_pod(executor.view(), database), tries - 1, "pods labelled as leaders")
     except WaitTimeout:
         view = executor.view()
         missing = next((what for what in LEADER_LABELS if _first(view, what) is None), database.value)

@@ -23,6 +23,11 @@ SHOWS = 10.0
 """Cluster seconds after which the effect of somebody's command can be seen."""
 
 
+def is_up(view: ClusterView, name: str) -> bool:
+    """Whether there is such a node, and Kubernetes hears from it."""
+    return any(node.name == name and node.ready for node in view.nodes)
+
+
 def member_in(view: ClusterView, host: str) -> list[str]:
     """The databases whose leader has a server at ``host``, or that have no leader to ask."""
     return [str(db) for db in DATABASES if (pair := view.leader(db)) is None or pair[1].entry_at(host)]
@@ -67,9 +72,9 @@ class ClearFiles(Step):
                 why="the files of a member hold its votes and acknowledged writes",
                 todo=f"remove it from both databases first: ovnswap plan remove {self.node}",
             )
-        node, pod = view.node(self.node), view.central_pod(self.node)
+        pod = view.central_pod(self.node)
         allowed = pod is not None and self.address in split_list(pod.env.get("NODE_IPS", ""))
-        if pod is not None and allowed and node is not None and node.ready:
+        if pod is not None and allowed and is_up(view, self.node):
             return Problem(f"pod {pod.name} is still on {self.node}", why="its server would write the files again")
         return None
 
@@ -78,14 +83,12 @@ class ClearFiles(Step):
             return found if (found := executor.files(self.node)).names is not None else None
 
         try:
-            names = executor.wait(answers, BOOTS_WITHIN, f"{self.node} to answer")
+            if not executor.wait(answers, BOOTS_WITHIN, f"{self.node} to answer").databases:
+                return Reply(0, "nothing there")
         except WaitTimeout:
-            names = NodeFiles(self.node, None)
-        node = view.node(self.node)
-        if names.names is None and (node is None or not node.ready):
-            return Reply(0, f"{self.node} can't be reached: clear {self.directory} there before it is labelled again")
-        if names.names is not None and not names.databases:
-            return Reply(0, "nothing there")
+            if not is_up(view, self.node):
+                later = f"clear {self.directory} there before it is labelled again"
+                return Reply(0, f"{self.node} can't be reached: {later}")
         refuse_last_copy(executor, view, self.node, DATABASES)
         reply = executor.remove_directory(self.node)
         left = executor.files(self.node).databases

@@ -10,12 +10,12 @@ from dataclasses import dataclass, replace
 from typing import ClassVar
 
 from harness.cluster import CENTRAL, ClusterView, Database, Fact, Pod, rollout_order
-from harness.cluster.addresses import host_of, join_list
+from harness.cluster.addresses import join_list
 from harness.cluster.forecast import Forecast, Impact
 from harness.errors import StepFailed
 from harness.executor import Executor, Reply, WaitTimeout
 from harness.steps import kubectl_ko
-from harness.steps.base import Phase, Problem, Step, Touched
+from harness.steps.base import Phase, Problem, Removal, Step, Touched
 from harness.steps.foreseen import labelled, placed, with_central, with_workload
 from harness.steps.lines import by_plugin, placeholder
 from harness.util.shell import setting, word
@@ -56,7 +56,7 @@ class ShowStatus(_Status):
 
 
 @dataclass(frozen=True)
-class Kick(Step):
+class Kick(Removal):
     """``kubectl ko nb|sb kick ID``, with the id that the status shows for the node's address.
 
     ``kubectl ko`` runs it in the pod labelled as that database's leader, and waits for nothing. It
@@ -70,7 +70,6 @@ class Kick(Step):
     heading = "kick {0.address} from {0.database}"
     undone = "a removed server can't come back with its id: wipe its directory and let it join as a new server"
     done = "the answer is `started removal` or `sent removal request to leader`; neither means that it is done"
-    phase = Phase.KICK
 
     def server(self, view: ClusterView) -> str | None:
         """What a reader types: the four-digit id that the status shows for the node's address, or that address where
@@ -106,10 +105,6 @@ class Kick(Step):
             todo = by_plugin(executor.view(), self.database, "status")
             raise StepFailed(f"{self.title}: {last.text}", todo=todo) from None
 
-    def impact(self, forecast: Forecast) -> Impact:
-        after = forecast.removed(self.database, host_of(self.address))
-        return Impact(after, after)
-
 
 @dataclass(frozen=True)
 class ConfirmKicked(_Status):
@@ -122,8 +117,7 @@ class ConfirmKicked(_Status):
     phase = Phase.KICK
 
     def pending(self, view: ClusterView) -> str | None:
-        pod = kubectl_ko.labelled_pod(view, self.database)
-        if pod is None or pod.node is None:
+        if (pod := kubectl_ko.labelled_pod(view, self.database)) is None or pod.node is None:
             return f"no pod is labelled as {self.database} leader"
         report = view.report(self.database, pod.node)
         if report is None or report.status is None:

@@ -7,11 +7,10 @@ from typing import ClassVar
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, ServerEntry, health
 from harness.cluster.addresses import host_of
-from harness.cluster.forecast import Forecast, Impact
 from harness.errors import Inconclusive, StepFailed
 from harness.executor import Executor, Reply
 from harness.steps import lines
-from harness.steps.base import Goal, Phase, Problem, Step, later
+from harness.steps.base import Goal, Problem, Removal, Step, later
 from harness.steps.foreseen import with_central
 from harness.steps.leadership import SETTLE
 from harness.util.shell import clean, word
@@ -71,7 +70,7 @@ class Backup(Step):
 
 
 @dataclass(frozen=True)
-class Remove(Goal):
+class Remove(Removal, Goal):
     """Kick the server at ``address`` by its full sid, through the leader that all servers were asked for, and wait
     until every survivor has the removal committed.
 
@@ -86,7 +85,6 @@ class Remove(Goal):
     heading = "remove {0.address} from {0.database}"
     undone = "a removed server can't come back with its id: `ovnswap plan add` brings the node in as a new server"
     done = "no member lists {0.address} in {0.database}, and its leader has nothing left to commit"
-    phase = Phase.KICK
     call = "kick {0.database} {0.address}"
     reads = ("NODE_IPS looked at",)
     writes = ("raft {0.database}",)
@@ -103,19 +101,16 @@ class Remove(Goal):
         return entries[0] if entries else None
 
     def commands(self, view: ClusterView) -> tuple[str, ...]:
-        entry, pod = self.entry(view), self._asked(view)
+        """In the leader's pod, if that server stays; else in another member's, which passes the request on."""
+        pods = [pod for pod in view.pods_of(CENTRAL) if pod.active and pod.node and pod.address != self.address]
+        pair, entry = view.leader(self.database), self.entry(view)
+        leads = [pod.name for pod in pods if pair is not None and pod.node == pair[0]]
+        others = [pod.name for pod in pods if pod.ready and pod.address in health.live_hosts(view, self.database)]
+        pod = [*leads, *others, lines.placeholder("LEADER POD")][0]
         sid = self._own_id(view, entry) or (entry.sid4 if entry is not None else lines.placeholder("ID"))
         kick = f"ovn-appctl -t {self.database.control} cluster/kick {self.database.schema} {word(sid)}"
         status = lines.status(view, pod, self.database)
         return lines.in_pod(view, pod, kick), f"{status}  # and on every other member: no {clean(self.address)}"
-
-    def _asked(self, view: ClusterView) -> str:
-        """The leader's pod, if that server stays; else another member's, which passes the request on to the leader."""
-        pods = [pod for pod in view.pods_of(CENTRAL) if pod.active and pod.node and pod.address != self.address]
-        pair = view.leader(self.database)
-        leads = next((pod.name for pod in pods if pair is not None and pod.node == pair[0]), None)
-        others = (pod.name for pod in pods if pod.ready and pod.address in health.live_hosts(view, self.database))
-        return leads or next(others, lines.placeholder("LEADER POD"))
 
     def _ignored(self, view: ClusterView) -> set[str]:
         """Hosts whose servers may be in any state: the leaver's, and silent ones while only one database still has the
@@ -180,10 +175,6 @@ class Remove(Goal):
 
     def pending(self, view: ClusterView) -> str | None:
         return health.removed_everywhere(view, self.database, self.address, ignore=self._ignored(view))
-
-    def impact(self, forecast: Forecast) -> Impact:
-        after = forecast.removed(self.database, self.address)
-        return Impact(after, after)
 
 
 @dataclass(frozen=True)

@@ -31,7 +31,7 @@ from harness.cluster.quorum import majority
 from harness.errors import StepFailed
 from harness.executor import Executor, Reply, WaitTimeout
 from harness.steps import lines
-from harness.steps.base import Phase, Problem, Step, later
+from harness.steps.base import Goal, Phase, Problem, Step, later
 from harness.steps.by_hand import await_gone
 from harness.steps.leadership import hand_over, leader_hosts, needed
 from harness.util.shell import clean, word
@@ -83,16 +83,11 @@ def others_in_order(view: ClusterView, database: Database, host: str, anew: tupl
     ``anew`` start anew like it, and may be in any state."""
     ghosts = tuple(f"configured at {one}: all but one are ghosts" for one in (host, *anew))
     found = [one for one in health.problems(view, database, ignore=(host, *anew)) if not one.endswith(ghosts)]
-    pair = view.leader(database)
-    if pair is not None and not _waits_elsewhere(pair[1], (host, *anew)):
-        found = [one for one in found if not one.endswith("a membership change pending")]
+    if (pair := view.leader(database)) is not None and not pair[1].removing:
+        changing = [one.address for one in pair[1].adding] + [one.address for one in pair[1].servers if one.phase]
+        if all(host_of(address) in (host, *anew) for address in changing):  # the leader waits for no other server
+            found = [one for one in found if not one.endswith("a membership change pending")]
     return Problem(found[0], why="a member is only let go while all others are in order") if found else None
-
-
-def _waits_elsewhere(leader: MemberStatus, hosts: tuple[str, ...]) -> bool:
-    """Whether the change that the leader has under way is about a server at none of ``hosts``, or a removal."""
-    changing = [one.address for one in leader.adding] + [entry.address for entry in leader.servers if entry.phase]
-    return bool(leader.removing) or any(host_of(address) not in hosts for address in changing)
 
 
 def keeps_majority(view: ClusterView, database: Database, gone: Iterable[ServerEntry]) -> Problem | None:
@@ -141,7 +136,7 @@ class AwaitReturn(Step):
 
 
 @dataclass(frozen=True)
-class RemoveStale(Step):
+class RemoveStale(Goal):
     """Kick the servers at ``address`` that do not run there any more, or that run with a file which is of no use, by
     their full ids and one after the other. The one that runs well stays. Members at the addresses ``down`` may be in
     any state, as long as a majority is left."""
@@ -168,9 +163,6 @@ class RemoveStale(Step):
         told = [s.server_id for _, s in view.statuses(self.database) if s.server_id.startswith(entry.sid4)]
         return told[0] if len(told) == 1 else entry.sid4
 
-    def satisfied(self, view: ClusterView) -> bool:
-        return self.pending(view) is None
-
     def blocked(self, view: ClusterView) -> Problem | None:
         doubled = tuple(health.doubled_hosts(view, self.database))  # their own dead ids are no reason to keep these
         problem = others_in_order(view, self.database, self.address, (*doubled, *self.down))
@@ -196,7 +188,8 @@ class RemoveStale(Step):
         if host_of(pair[1].address) == self.address and stale[0].is_self:
             seen = f"{self.node} leads {self.database} and does not hand over"
             raise StepFailed(seen, todo="wait a minute, then run the same command again")
-        reply = executor.kick(self.database, pair[0], self._full_id(executor, view, pair[0], stale[0]))
+        in_file = [sid for sid in executor.configuration(self.database, pair[0]) if sid.startswith(stale[0].sid4)]
+        reply = executor.kick(self.database, pair[0], in_file[0] if len(in_file) == 1 else self._id(view, stale[0]))
         if not reply.ok:
             raise StepFailed(
                 f"kick of {stale[0].sid4} from {self.database}: {reply.text}",
@@ -204,12 +197,6 @@ class RemoveStale(Step):
                 todo="ovnswap status shows every member; mend what it names, then run the same command again",
             )
         return reply.text
-
-    def _full_id(self, executor: Executor, view: ClusterView, leader: str, entry: ServerEntry) -> str:
-        """All 32 digits, from the leader's file; what its status shows where that can't be read."""
-        own = self._id(view, entry)
-        known = [sid for sid in executor.configuration(self.database, leader) if sid.startswith(entry.sid4)]
-        return known[0] if len(known) == 1 else own
 
     def _settled(self, view: ClusterView) -> bool:
         pair = view.leader(self.database)
@@ -349,7 +336,7 @@ class RestartPod(Step):
 
 
 @dataclass(frozen=True)
-class AwaitVoter(Step):
+class AwaitVoter(Goal):
     """Wait until the server at ``address`` is a caught-up voter of both databases, as leader and server say, and its
     pod is Ready. Members at the addresses ``down`` may be in any state."""
 
@@ -367,9 +354,6 @@ class AwaitVoter(Step):
 
     def commands(self, view: ClusterView) -> tuple[str, ...]:
         return (lines.look_until(view, f"{self.address} is a caught-up voter in both"),)
-
-    def satisfied(self, view: ClusterView) -> bool:
-        return self.pending(view) is None
 
     def pending(self, view: ClusterView) -> str | None:
         waits = [database for database in DATABASES if not health.is_voter(view, database, self.address)]

@@ -13,12 +13,11 @@ from typing import ClassVar
 
 from harness.cluster import CENTRAL, ClusterView, NodeFiles
 from harness.cluster.chassis import found_by
-from harness.cluster.forecast import Forecast, Impact
 from harness.executor import Capability, Executor, NodeCommands, Reply
 from harness.steps import lines
 from harness.steps.base import Goal, Problem, Step
 from harness.steps.by_hand import DeleteNode, Drain, node_commands
-from harness.steps.nodes import member_in
+from harness.steps.nodes import is_up, member_in
 from harness.util.shell import clean, word
 
 BY_A_PERSON = 3600.0
@@ -52,6 +51,7 @@ class DrainNode(Drain, Goal):
     deadline: ClassVar[float] = BY_A_PERSON
     line = "kubectl drain {0.node} --ignore-daemonsets --delete-emptydir-data"
     done = "{0.node} is cordoned, and the command has ended"
+    impact = Step.impact  # no member is left there
 
     def blocked(self, view: ClusterView) -> Problem | None:
         return _is_member(view, self.address)
@@ -64,9 +64,6 @@ class DrainNode(Drain, Goal):
         if node is None or not node.ready or node.unschedulable:
             return None  # nobody is there to end a pod; or Kube-OVN's own pods, which tolerate a cordon, may come back
         return f"{self.node} still takes pods; please type: {self.commands(view)[0]}"
-
-    def impact(self, forecast: Forecast) -> Impact:
-        return Impact(forecast, forecast)
 
 
 @dataclass(frozen=True)
@@ -101,8 +98,7 @@ class StopMachine(Goal):
             lab.stop_machine(self.node)
 
     def pending(self, view: ClusterView) -> str | None:
-        node = view.node(self.node)
-        if node is None or not node.ready:
+        if not is_up(view, self.node):
             return None
         drained = f"once kubectl drain {word(self.node)} has ended"
         typed = "; ".join(line.partition("  # ")[0] for line in self.commands(view))
@@ -133,10 +129,8 @@ class RemoveChassis(Step):
         return True  # it looks first, and no view tells what it will find
 
     def blocked(self, view: ClusterView) -> Problem | None:
-        node = view.node(self.node)
-        if node is None or not node.ready:
-            return None
-        return Problem(f"{self.node} still runs", why="its ovn-controller would register the chassis again")
+        why = "its ovn-controller would register the chassis again"
+        return Problem(f"{self.node} still runs", why=why) if is_up(view, self.node) else None
 
     def act(self, executor: Executor, view: ClusterView) -> Reply | None:
         reply = self.accepted(executor.remove_chassis(self.node), self.commands(view)[0])
@@ -148,10 +142,10 @@ class ForgetNode(DeleteNode):
     """Delete the Node object of a machine that has left both databases and is stopped."""
 
     deadline: ClassVar[float] = BY_A_PERSON
+    impact = Step.impact
 
     def blocked(self, view: ClusterView) -> Problem | None:
-        node = view.node(self.node)
-        if node is not None and node.ready:
+        if is_up(view, self.node):
             return Problem(f"the kubelet on {self.node} still runs", why="it would register the node again")
         return _is_member(view, self.address)
 
@@ -161,6 +155,3 @@ class ForgetNode(DeleteNode):
 
     def pending(self, view: ClusterView) -> str | None:
         return None if self.satisfied(view) else f"please type: {self.commands(view)[0]}"
-
-    def impact(self, forecast: Forecast) -> Impact:
-        return Impact(forecast, forecast)

@@ -31,6 +31,8 @@ class SetMinReadySeconds(Step):
     workload: str
     seconds: int
     heading = "minReadySeconds {0.seconds}"
+    line = "kubectl patch deployment -n {1.namespace} {0.workload} -p "
+    line += """'{{"spec":{{"minReadySeconds":{0.seconds}}}}}'"""
     done = "minReadySeconds of {0.workload} is {0.seconds}"
     ends_itself = True
     changed = "BRAKES"
@@ -40,10 +42,6 @@ class SetMinReadySeconds(Step):
         if not self.seconds:
             return frozenset(), frozenset({"brake"})
         return frozenset({"labels"}), frozenset({"brake", f"pods {self.workload}"})
-
-    def commands(self, view: ClusterView) -> tuple[str, ...]:
-        patch = f'{{"spec":{{"minReadySeconds":{self.seconds}}}}}'
-        return (f"kubectl patch deployment -n {word(view.namespace)} {word(self.workload)} -p '{patch}'",)
 
     def undo(self, view: ClusterView) -> str:
         return SetMinReadySeconds(self.workload, 0).commands(view)[0]

@@ -62,18 +62,15 @@ def find(api: Api, uid: str, namespace: str | None) -> Installation:
 def _deployments(api: Api, namespace: str | None) -> list[Object]:
     if namespace is not None:
         return list(api.read("apps", "list_namespaced_deployment", namespace, field_selector=_NAMED)["items"])
-    try:
-        return list(api.request("apps", "list_deployment_for_all_namespaces", field_selector=_NAMED)["items"])
-    except Failure as failure:
-        if failure.status != 403:  # it is asked again while it does not answer, and any other failure is explained
-            return list(api.read("apps", "list_deployment_for_all_namespaces", field_selector=_NAMED)["items"])
+    with suppress(Refused):
+        return list(api.read("apps", "list_deployment_for_all_namespaces", field_selector=_NAMED)["items"])
     found: list[Object] = []
-    refused: list[Failure] = []
+    refused: list[Refused] = []
     for name in NAMESPACES:
         try:
-            found += api.request("apps", "list_namespaced_deployment", name, field_selector=_NAMED)["items"]
-        except Failure as failure:
-            refused.append(failure)
+            found += _deployments(api, name)
+        except Refused as error:
+            refused.append(error)
     if len(refused) == len(NAMESPACES):  # nothing could be read, so it is not known whether Kube-OVN is there
-        raise api.explain(refused[0], "list deployments")
+        raise refused[0]
     return found

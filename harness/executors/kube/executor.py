@@ -18,7 +18,7 @@ from harness.cluster.chassis import removal
 from harness.cluster.database_copy import LAST_COPY
 from harness.cluster.statements import of_one_look
 from harness.cluster.view import AGENTS
-from harness.errors import BadInput, Locked, StepFailed
+from harness.errors import BadInput, StepFailed
 from harness.executor import Capability, Reply, Timing
 from harness.executors.cluster import ROLLING, ClusterExecutor, Look, is_rolling
 from harness.executors.door import PAUSE, Object
@@ -35,8 +35,6 @@ POLL = 2.0
 GLANCE = 2.0
 """Seconds that a look waits longer than for the others for a server that did not answer the last time: its machine may
 drop all packets."""
-
-__all__ = ["Api", "Installation", "KubernetesExecutor", "Locked", "open_api"]
 
 
 def open_api(kubeconfig: Path | None, context: str | None, allowed: str | None) -> tuple[Api, str]:
@@ -82,7 +80,7 @@ class KubernetesExecutor(ClusterExecutor):
         self._big: big_cluster.BigCluster | None = None
         self._named: set[str] = set()
         """The nodes that each look at a big cluster asks for."""
-        self._directories = Directories(api, found, self.may_change, may_create=may_create_pods)
+        self._directories = Directories(api, found, self._about_to_change, may_create=may_create_pods)
         code = api.read("version", "get_code")
         major, minor = (int("".join(filter(str.isdigit, str(code[part]))) or 0) for part in ("major", "minor"))
         pod = next(iter(self._central(self._pods(f"app={CENTRAL}")).values()), None)
@@ -310,8 +308,7 @@ class KubernetesExecutor(ClusterExecutor):
 
     def remove_chassis(self, node: str) -> Reply:
         where, container = self.installation.namespace, self.installation.container
-        items = self._pods(f"app={CENTRAL}")
-        pods = (kube_objects.pod(item, container, self.began) for item in items)
+        pods = (kube_objects.pod(item, container, self.began) for item in self._pods(f"app={CENTRAL}"))
         pod = next((pod.name for pod in pods if pod.ready and not pod.terminating), None)  # a dead node's is neither
         if pod is None:
             return Reply(1, "no pod of ovn-central is Ready")

@@ -143,7 +143,6 @@ class Directories:
     ) -> ExecResult:
         """Run a script that changes the directory. ``why`` is what nobody knows if the answer is lost."""
         self._guard()
-        self._api.changed = True
         result = self._in_new_pod(node, script, arguments, timeout)
         if result.unknown:
             raise Inconclusive(f"{doing}: {result.error}", why=why, todo="run the same command again: it looks first")

@@ -60,10 +60,18 @@ without a pod."""
 
 def missing(api: Api, namespace: str, needs: Iterable[Need]) -> list[Need]:
     """The permissions that the API server says are missing, in order."""
-    wanted = list(dict.fromkeys(needs))
+
+    def unless_allowed(need: Need) -> Need | None:
+        resource, _, subresource = need.resource.partition("/")
+        asked = {"verb": need.verb, "group": need.group, "resource": resource, "subresource": subresource}
+        asked |= {"name": need.name, "namespace": "" if need.cluster else namespace}
+        spec = {"resourceAttributes": {key: value for key, value in asked.items() if value}}
+        review = {"apiVersion": "authorization.k8s.io/v1", "kind": "SelfSubjectAccessReview", "spec": spec}
+        answer = api.read("access", "create_self_subject_access_review", review)
+        return None if answer.get("status", {}).get("allowed") else need
+
     with ThreadPoolExecutor(4) as pool:
-        answers = list(pool.map(lambda need: _allowed(api, namespace, need), wanted))
-    return [need for need, allowed in zip(wanted, answers, strict=True) if not allowed]
+        return [*filter(None, pool.map(unless_allowed, dict.fromkeys(needs)))]
 
 
 def require(api: Api, namespace: str, roles: Iterable[str]) -> None:
@@ -74,16 +82,3 @@ def require(api: Api, namespace: str, roles: Iterable[str]) -> None:
             why="a run that finds this out half-way would have to be left there",
             todo="kubectl apply -f ci/rbac.yaml, and bind it to this user",
         )
-
-
-def _allowed(api: Api, namespace: str, need: Need) -> bool:
-    resource, _, subresource = need.resource.partition("/")
-    asked = {"verb": need.verb, "group": need.group, "resource": resource, "subresource": subresource}
-    asked |= {"name": need.name, "namespace": "" if need.cluster else namespace}
-    body = {
-        "apiVersion": "authorization.k8s.io/v1",
-        "kind": "SelfSubjectAccessReview",
-        "spec": {"resourceAttributes": {key: value for key, value in asked.items() if value}},
-    }
-    answer = api.read("access", "create_self_subject_access_review", body)
-    return bool(answer.get("status", {}).get("allowed", False))

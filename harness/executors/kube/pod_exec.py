@@ -21,7 +21,7 @@ from kubernetes.client import CoreV1Api
 from kubernetes.client.exceptions import ApiException
 from kubernetes.stream import stream
 
-from harness.executors.kube.api import Api
+from harness.executors.kube.api import Api, one_line
 
 STDOUT, STDERR, STATUS = 1, 2, 3
 _HANDSHAKE = re.compile(r"Handshake status (\d+)")
@@ -116,7 +116,7 @@ class Job:
         except ApiException as error:
             result = _refused(error)
         except Exception as error:  # any exception of the websocket library
-            result = ExecResult(Verdict.BROKEN, None, b"", b"", _line(error))
+            result = ExecResult(Verdict.BROKEN, None, b"", b"", one_line(error))
         self._result = result
 
     def _follow(self, socket: Any) -> ExecResult:
@@ -130,7 +130,7 @@ class Job:
             try:
                 socket.update(timeout=min(left, 1.0))
             except Exception as error:  # the connection was lost
-                broken = _line(error)
+                broken = one_line(error)
             for channel, part in parts.items():
                 part.extend(socket._channels.pop(channel, b""))  # read_channel() would wait for more
         return ended(bytes(parts[STDOUT]), bytes(parts[STDERR]), bytes(parts[STATUS]), broken)
@@ -157,14 +157,14 @@ def ended(stdout: bytes, stderr: bytes, status: bytes, broken: str = "") -> Exec
         message = str(cause.get("message", ""))
         if cause.get("reason") == "ExitCode" and message.isdecimal():
             return ExecResult(Verdict.NONZERO, int(message), stdout, stderr, f"exit code {message}")
-    message = _line(told.get("message") or told.get("reason") or told)
+    message = one_line(told.get("message") or told.get("reason") or told)
     verdict = Verdict.NOT_STARTED if _NOT_STARTED.search(message) and not stdout else Verdict.BROKEN
     return ExecResult(verdict, None, stdout, stderr, message)
 
 
 def _refused(error: ApiException) -> ExecResult:
     """The websocket was not opened. Only a clear refusal (4xx) proves that nothing was started."""
-    text = _line(error.reason or error)
+    text = one_line(error.reason or error, 100_000)  # the answer's body comes after its headers
     handshake = _HANDSHAKE.search(text)
     status = int(handshake[1]) if handshake is not None else int(error.status or 0)
     body = re.search(r"-\+-\+-\s*b?['\"](\{.*\})", text)
@@ -175,7 +175,3 @@ def _refused(error: ApiException) -> ExecResult:
         text = f"{told[1].removesuffix(chr(92) + 'n')} (HTTP {status})"  # the kubelet's own text, after the headers
     never = 400 <= status < 500 or "Connection refused" in text or "Name or service not known" in text
     return ExecResult(Verdict.NOT_STARTED if never else Verdict.BROKEN, None, b"", b"", f"exec: {text[:300]}")
-
-
-def _line(error: object) -> str:
-    return " ".join(str(error).split()) or type(error).__name__
