@@ -85,7 +85,7 @@ class Operators:
         """A server says its status without a shell in between, which makes a run several times as fast."""
         if "transact" in command or "stopwatch/show" in command:
             reply = self.rows.answer(command)
-        elif command[3:4] == ["status"] and (pod := self.lab.kube.pods.get(place.pod)) is not None:
+        elif command[3:4] == ["status"] and not api.takes and (pod := self.lab.kube.pods.get(place.pod)) is not None:
             reply = self.lab.status_text(next(one for one in Database if one.schema in command), pod.node)
             reply = Reply(0, f"{reply.text}\nstatus: ok\n") if reply.ok and "\nstatus: " not in reply.text else reply
         else:

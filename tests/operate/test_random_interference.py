@@ -23,6 +23,7 @@ from support_door import RECENT, through_the_door
 from harness.cluster import CENTRAL, DATABASES, Database, health
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.spec import ClusterSpec
+from harness.commands import operate
 from harness.errors import NothingToDo
 from harness.executors.kube import lease
 from harness.executors.kube.api import Failure
@@ -31,7 +32,7 @@ from harness.executors.sim.executor import SimulatedExecutor
 from harness.procedures.wanted import Wanted, make
 from harness.runner import Progress
 from harness.runner.session import JudgedSession
-from harness.steps import ResumeRollout
+from harness.steps import ResumeRollout, RollNextPod
 
 NODE = "kube-ovn-control-plane"
 CHANGES = ((3, "add", f"{NODE}4", ""), (3, "replace", f"{NODE}3", f"{NODE}4"), (4, "remove", f"{NODE}4", ""))
@@ -76,7 +77,7 @@ def slow(_lab: SimulatedExecutor, real: KubernetesExecutor) -> Undo:
 
 
 def lock(_lab: SimulatedExecutor, real: KubernetesExecutor) -> Undo:
-    lease.release(real.api, real.installation.namespace, "this-run")
+    lease.release(real.api, real.installation.namespace, real.lock.run_id)
     return lambda: None
 
 
@@ -136,18 +137,62 @@ def test_a_change_survives_what_others_do(seed: int, tmp_path: Path) -> None:
                 real.lock.release()
         assert undo, "nothing has happened"
         assert ends[-1] == "done", ends
-        view, central = lab.view(), lab.view().workload(CENTRAL)
-        assert health.all_problems(view) == []
-        assert central is not None
-        assert (central.paused, central.replicas) == (False, len(view.node_ips))
         with pytest.raises(NothingToDo):
-            make(wanted, view, lab.files)
-        lab.sleep(60.0)
-        history = lab.client().stop()
-        for database in DATABASES:
-            assert history.stalls(database, STALL) == ()
-            kept = [lab.rows(database, one.name) or frozenset() for one in view.labelled()]
-            assert all(rows.issuperset(history.acknowledged(database)) for rows in kept)
+            make(wanted, lab.view(), lab.files)
+        assert_unharmed(lab)
+
+
+def assert_unharmed(lab: SimulatedExecutor) -> None:
+    view, central = lab.view(), lab.view().workload(CENTRAL)
+    assert health.all_problems(view) == []
+    assert central is not None
+    assert (central.paused, central.replicas) == (False, len(view.node_ips))
+    lab.sleep(60.0)
+    history = lab.client().stop()
+    for database in DATABASES:
+        assert history.stalls(database, STALL) == ()
+        kept = [lab.rows(database, one.name) or frozenset() for one in view.labelled()]
+        assert all(rows.issuperset(history.acknowledged(database)) for rows in kept)
+
+
+@pytest.mark.sampled("interference with a run that was killed", 3)
+@pytest.mark.parametrize("seed", range(len(KINDS)))
+@pytest.mark.parametrize("then", ["resume", "abort --back"])
+def test_a_killed_run_is_finished_or_undone_whatever_others_do(
+    then: str, seed: int, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    chance, quietly, undo, prepare = random.Random(f"{then} {seed}"), ("--yes", "--no-writes"), [], operate.prepare
+    members, verb, node, spare = chance.choice((*CHANGES, (5, "replace", f"{NODE}5", f"{NODE}6")))
+    with closing(SimulatedExecutor(ClusterSpec(members=members, spares=1, versions=RECENT))) as lab:
+        operators, wanted = Operators(lab, tmp_path, monkeypatch), Wanted("guarded", verb, node, spare)
+        before, steps = {one.name for one in lab.view().labelled()}, make(wanted, lab.view(), lab.files).steps
+        title = chance.choice([step.title for step in steps if isinstance(step, RollNextPod)])
+        lab.client().start()
+        operators.killed_at(title, "apply", *wanted.subject.split(), *quietly)
+        at = chance.randrange(2, 6)
+
+        def interfered(real: KubernetesExecutor, run_id: str) -> lease.Lock:
+            def begins(lock: lease.Lock, words: str) -> None:
+                step.fset(lock, words)
+                if words.startswith(f"{at}/") and not undo:
+                    undo.append(KINDS[seed](lab, real))
+
+            monkeypatch.setattr(lease.Lock, "step", property(step.fget, begins))
+            return prepare(real, run_id)
+
+        step = lease.Lock.step
+        monkeypatch.setattr(operate, "prepare", interfered)
+        ended = operators.type(*then.split(), *quietly)
+        assert undo, ended.output
+        if ended.exit_code:
+            lab.sleep(300.0)  # until somebody has read why it stopped
+            undo[0]()
+            is_through = "every step was done" in complaint(ended)  # and the end is not in order
+            ended = operators.type("status") if is_through else operators.type(*then.split(), *quietly)
+        assert ended.exit_code == 0, ended.output
+        after = before if then != "resume" else before ^ {node, spare} - {""}
+        assert {lab.view().name_at(host) for host in health.all_member_hosts(lab.view())} == after
+        assert_unharmed(lab)
 
 
 def wipe(lab: SimulatedExecutor, node: str) -> None:
@@ -178,6 +223,8 @@ def test_the_printed_commands_lead_to_order_when_the_first_node_founds_a_cluster
             lab.move_leadership(Database.NB, leader)
             lab.sleep(10.0)
         lab.client().start()  # both clusters get rows
+        lab.sleep(10.0)
+        earlier = {database: lab.client().history().acknowledged(database) for database in DATABASES}
         wipe(lab, NODE)
         lab.sleep(120.0)
         lab.client().stop()
@@ -193,3 +240,5 @@ def test_the_printed_commands_lead_to_order_when_the_first_node_founds_a_cluster
         assert done.exit_code == 0, done.output
         assert health.all_problems(lab.view()) == []
         assert len(health.members(lab.view(), Database.NB)) == len(lab.view().node_ips) == 5 + (command[0] == "add")
+        for database, rows in earlier.items():  # only what was written to the second cluster is given up
+            assert frozenset() < set(rows) <= lab.rows(database, NODE)
