@@ -89,4 +89,8 @@ def test_of_two_runs_that_begin_at_once_one_changes_the_cluster(
     assert sorted(codes) == [ExitCode.OK, ExitCode.LOCKED], "\n".join(one.err for one in ends)
     assert not runs[codes.index(ExitCode.LOCKED)].steps
     assert_ended(anew, plans[codes.index(ExitCode.OK)], client.history())
+    run = runs[codes.index(ExitCode.OK)]
+    for database in DATABASES:  # a stall in sb alone is ovn-northd's
+        stalls = zip(run.steps, run.stalls(client.history(), database), strict=True)
+        ovn_record(**{database.value: [f"{step.number} {step.title}: {s:.0f} s" for step, s in stalls if s > 3]})
     ovn_record(stall=longest_stall(client))

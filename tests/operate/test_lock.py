@@ -10,6 +10,7 @@ import pytest
 from support_door import LabApi, lab, real  # noqa: F401
 
 from harness.cluster import CENTRAL
+from harness.commands import operate
 from harness.errors import BadInput, ExitCode, Locked, StepFailed
 from harness.executors.kube import lease
 from harness.executors.kube.api import Failure
@@ -135,3 +136,20 @@ def test_a_process_is_taken_for_dead_only_where_it_could_be_seen(lab, real, othe
     lab.kube.store.patch("Lease", "kube-system", lease.NAME, {"metadata": {"annotations": notes}})
     with nullcontext() if taken else pytest.raises(Locked, match="run this-run"):
         assert other().acquire("run-2").run_id == "this-run"
+
+
+def test_a_run_that_finds_the_lock_taken_changes_nothing_and_disturbs_nobody(operators, monkeypatch, tmp_path) -> None:
+    """It comes while the other one makes its plan, and again before each of its changes of the replicas and labels."""
+    store, codes, plan = operators.lab.kube.store, [], operate.plan_anew
+
+    def second() -> None:
+        before = store.version
+        journal = "--journal", str(tmp_path / "second")
+        codes.append(operators.type("apply", "remove", "kube-ovn-control-plane2", "--yes", *journal).exit_code)
+        assert store.version == before
+
+    monkeypatch.setattr(operate, "plan_anew", lambda *words: second() or plan(*words))
+    for change in ("scale", "label_node"):
+        operators.before(change, second)
+    first = operators.type("apply", "remove", "kube-ovn-control-plane3", "--yes", "--no-writes")
+    assert (first.exit_code, codes) == (ExitCode.OK, [ExitCode.LOCKED] * 3), first.output
