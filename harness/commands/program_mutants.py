@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from collections import Counter
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from contextlib import suppress
 from dataclasses import replace
 from functools import partial
@@ -16,7 +16,7 @@ from harness.gate.gate import Settings
 from harness.gate.subject import Subject, certain
 from harness.lab_api.scripts import run
 from harness.mutation.runs import EQUIVALENT, LINT, LIVES, RUN, MutantResult
-from harness.mutation.scoring import ENOUGH, Score
+from harness.mutation.scoring import Score, Tell, counted, sample
 from harness.rehearsal.case import Case
 from harness.runbook.source_file import command_of
 from harness.search.worker_pool import is_cancelled, ordered_map
@@ -24,7 +24,6 @@ from harness.search.worker_pool import is_cancelled, ordered_map
 NOTHING = {"bash": ":", "sh": ":", "python3": "pass"}
 """What does nothing, by the program that runs the text."""
 UNREADABLE = re.compile(r"(?i)syntax *error|unexpected|missing separator")
-Work = tuple[Subject, Case, str, bytes]
 
 
 def mutants(data: bytes, lines: list[int], nothing: str) -> Iterator[tuple[str, bytes]]:
@@ -37,7 +36,7 @@ def mutants(data: bytes, lines: list[int], nothing: str) -> Iterator[tuple[str, 
             yield f"{kind} line {at}", "".join([*whole[: at - 1], *changed, *whole[at + 1 :]]).encode()
 
 
-def score(subject: Subject, settings: Settings, tell: Callable[[tuple[MutantResult, ...], int], None]) -> Score:
+def score(subject: Subject, settings: Settings, tell: Tell) -> Score:
     """Mutants of the lines that change something, as far as there is time. Raises :class:`BadInput` for a program that
     can't be run, or goes wrong without a mistake."""
     over, path = partial(settings.over, settings.clock()), Path(subject.file)
@@ -47,17 +46,12 @@ def score(subject: Subject, settings: Settings, tell: Callable[[tuple[MutantResu
         raise BadInput(f"{path} has no run in order", why=healthy.faults[0] if healthy.faults else "it changes nothing")
     lines = sorted({one.line for one in healthy.changes if one.line and not one.file})
     todo = [*mutants(subject.data, lines, NOTHING.get(command_of(path, subject.data.decode(errors="replace"))[0], ""))]
-    found = list[MutantResult]()
-    chosen = todo[:: max(1, len(todo) // (settings.runs or len(todo)))][: settings.runs]
-    for one in ordered_map(_tried, ((subject, case, *mutant) for mutant in chosen), settings.jobs, over):
-        found.append(one)
-        tell(tuple(found), len(todo))
-    few = 100 * len(found) < ENOUGH * len(chosen)
-    return Score(subject.label, len(todo), tuple(found), over(), few)
+    fates = ordered_map(partial(_tried, subject, case), sample(todo, settings.runs), settings.jobs, over)
+    return counted(subject.label, fates, len(todo), settings, over, tell)
 
 
-def _tried(work: Work) -> MutantResult:
-    subject, case, name, data = work
+def _tried(subject: Subject, case: Case, mutant: tuple[str, bytes]) -> MutantResult:
+    name, data = mutant
     rules = [Counter[str](), Counter[str]()]
     with suppress(BadInput):
         rules = [Counter(one.rule for one in certain(text, subject.file)) for text in (subject.data, data)]

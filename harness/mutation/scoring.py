@@ -8,9 +8,10 @@ hole in the gate.
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
+from typing import TypeVar
 
 from harness import lint
 from harness.cluster import CENTRAL, ClusterView
@@ -24,6 +25,8 @@ from harness.search import worker_pool
 from harness.search.worker_pool import Halt
 from harness.steps import CheckDirectory, CheckStatus, ClearFiles, ConfirmEnd, Label, Remove, SetEnv, Step
 from harness.steps.foreseen import interchangeable
+
+T = TypeVar("T")
 
 
 def equivalent(plan: Plan, mutation: str, members: int) -> str:
@@ -110,14 +113,11 @@ def results(
 ) -> Iterator[MutantResult]:
     """The result of every mutant, or of a fair sample of ``some``. The longest work comes last, so that ``halt`` can
     cut it off: a mutant that survives its first runs comes again at the end, and an argument for equivalence is
-    believed until it was tried. The last result for a mutant counts."""
+    believed until it was tried."""
     usual = where[0]
-    todo = list(mutations.mutations(usual.plan, usual.view))
-    if some is not None:
-        todo = todo[:: max(1, len(todo) // some)][:some]
     left: list[tuple[tuple[MutantCluster, ...], str]] = []
     claims: list[tuple[tuple[MutantCluster, ...], MutantResult]] = []
-    for mutation in todo:
+    for mutation in sample([*mutations.mutations(usual.plan, usual.view)], some):
         fate = read(usual, mutation)
         if fate is None:
             left.append((where, mutation))
@@ -161,22 +161,34 @@ def _procedures(plan: Plan) -> tuple[Plan, ...]:
     return replace(plan, verb="remove", new=None, steps=out), replace(plan, verb="add", old=None, steps=into)
 
 
+Tell = Callable[[tuple[MutantResult, ...], int], None]
+"""Called after each mutant with all results so far, and the number of mutants."""
+
+
 def score(
-    subject: Subject,
-    settings: Settings,
-    stopped: Callable[[], bool] = lambda: False,
-    tell: Callable[[tuple[MutantResult, ...], int], None] = lambda _found, _of: None,
+    subject: Subject, settings: Settings, stopped: Halt = worker_pool.never, tell: Tell = lambda _found, _of: None
 ) -> Score:
-    """The results of a subject's mutants, as far as there is time. ``tell`` is called after each with all results so
-    far, and the number of mutants."""
+    """The results of a subject's mutants, as far as there is time."""
     where = mutant_clusters(subject)
     there_are = sum(1 for _ in mutations.mutations(where[0].plan, where[0].view))
-    over, found = partial(replace(settings, stopped=stopped).over, settings.clock()), dict[str, MutantResult]()
-    for fate in results(where, settings.jobs, settings.runs, over):
+    over = partial(replace(settings, stopped=stopped).over, settings.clock())
+    return counted(subject.label, results(where, settings.jobs, settings.runs, over), there_are, settings, over, tell)
+
+
+def counted(
+    label: str, fates: Iterable[MutantResult], there_are: int, settings: Settings, over: Halt, tell: Tell
+) -> Score:
+    """The score of the ``fates`` that come until the time is ``over``. The last result for a mutant counts."""
+    found = dict[str, MutantResult]()
+    for fate in fates:
         found[fate.mutation] = fate
         tell(tuple(found.values()), there_are)
         if over():
             break
     cut, asked = over(), min(settings.runs or there_are, there_are)
-    few = cut and 100 * len(found) < ENOUGH * asked
-    return Score(subject.label, there_are, tuple(found.values()), cut, few)
+    return Score(label, there_are, tuple(found.values()), cut, cut and 100 * len(found) < ENOUGH * asked)
+
+
+def sample(mutants: Sequence[T], some: int | None) -> Sequence[T]:
+    """``some`` of the mutants, evenly spread; all for None."""
+    return mutants[:: max(1, len(mutants) // some)][:some] if some else mutants

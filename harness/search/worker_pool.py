@@ -1,5 +1,5 @@
-"""Does work in many processes, or by any executor. Results come in the order of the items, also if a later item is done
-first."""
+"""The one loop of all campaigns: cases are run in many processes, or by any executor, until the time is over. Results
+come in the order of the cases, also if a later case is done first."""
 
 from __future__ import annotations
 
@@ -73,12 +73,9 @@ def run(
     """
     waiting, most = iter(cases), GROUP_SIZE if backend == "sim" else 1
     groups = takewhile(bool, (tuple(islice(waiting, min(2**number, most))) for number in count()))
-    work = partial(_run_all, backend)
-    if executor is not None:
-        found = by_executor(work, groups, executor, GROUPS_AHEAD, halt, lost)
-    else:
-        found = ordered_map(work if jobs > 1 else partial(work, halt=halt), groups, jobs, halt, ahead=2)
-    for one in chain.from_iterable(found):
+    work = partial(_run_all, backend, halt=halt) if jobs == 1 and executor is None else partial(_run_all, backend)
+    found = campaign(work, groups, jobs, halt, ahead=2, goes_on=False, executor=executor, lost=lost)
+    for one in chain.from_iterable(results or () for _, results in found):
         if isinstance(one, RunSummary):
             yield one
         elif lost is None:
@@ -102,94 +99,78 @@ def _run_all(backend: str, cases: tuple[Case, ...], halt: Halt = is_cancelled) -
     return [found[case] for case in cases if case in found]
 
 
-def ordered_map(
+def campaign(
     act: Callable[[A], B],
-    items: Iterable[A],
+    cases: Iterable[A],
     jobs: int,
     halt: Halt = never,
+    until: float = inf,
     *,
     apart: bool = False,
-    ahead: int = AHEAD,
-    instead: Callable[[A], B] | None = None,
-) -> Iterator[B]:
-    """``act`` applied to every item, in order, in ``jobs`` processes, each of which has ``ahead`` items to do; in this
-    process if that is 1, unless ``apart``.
-
-    ``act`` must be a function of a module and depend on its item alone. The work stops when the caller stops taking
-    results, or when ``halt`` says so; what was begun then has :data:`harness.util.signals.GRACE` seconds to end.
-
-    If a process is killed, another one takes its place, and ``instead`` gives the result of the item that is lost.
-    Without that, :class:`WorkerKilled` is raised after the results that were there.
-    """
-    if jobs > 1 or apart:
-        with _Processes(jobs, instead) as processes:
-            yield from by_executor(act, items, processes, jobs * ahead, halt)
-        return
-    with suppress(Halted):
-        for item in items:
-            if halt():
-                return
-            with breakable():
-                result = act(item)
-            yield result
-
-
-def campaign(
-    run: Callable[[A], B], cases: Iterable[A], jobs: int, stop: Halt, until: float = inf
-) -> Iterator[tuple[A, B | None]]:
-    """Each case with what ``run`` returned, in order, as long as ``stop`` does not say so, and none that would begin
-    after ``until`` on the monotonic clock. If the process of a run is killed, the result is None."""
-    begun: list[A] = []
-
-    def numbered() -> Iterator[tuple[int, A]]:
-        for number, case in enumerate(takewhile(lambda _: time.monotonic() < until, cases)):
-            begun.append(case)
-            yield number, case
-
-    lost = partial(_numbered, lambda _: None)
-    for number, result in ordered_map(partial(_numbered, run), numbered(), jobs, stop, ahead=1, instead=lost):
-        yield begun[number], result
-
-
-def _numbered(run: Callable[[A], B], case: tuple[int, A]) -> tuple[int, B]:
-    return case[0], run(case[1])
-
-
-def by_executor(
-    act: Callable[[A], B],
-    items: Iterable[A],
-    executor: Executor,
-    ahead: int,
-    halt: Halt = never,
+    ahead: int = 1,
+    goes_on: bool = True,
+    executor: Executor | None = None,
     lost: list[str] | None = None,
+) -> Iterator[tuple[A, B | None]]:
+    """Each case with what ``act`` returned, in order. The work is done by ``executor``, else by ``jobs`` processes,
+    each of which has ``ahead`` cases to do; by this process if that is 1, unless ``apart``.
+
+    ``act`` must be a function of a module and depend on its case alone. No case is handed out after ``until`` on the
+    monotonic clock. The work stops when the caller stops taking results, or when ``halt`` says so; what was begun then
+    has :data:`harness.util.signals.GRACE` seconds to end.
+
+    The result is None if the worker was killed; ``lost`` gets what ``executor`` says of it. A process of ours is
+    replaced if the campaign ``goes_on``; otherwise :class:`WorkerKilled` is raised after the results that were there.
+    """
+    cases = takewhile(lambda _: time.monotonic() < until, cases)
+    if executor is not None:
+        yield from _handed_out(act, cases, executor, GROUPS_AHEAD, halt, [] if lost is None else lost)
+    elif jobs > 1 or apart:
+        with _Processes(jobs, goes_on=goes_on) as processes:
+            yield from _handed_out(act, cases, processes, jobs * ahead, halt, None)
+    else:
+        with suppress(Halted):
+            for case in takewhile(lambda _: not halt(), cases):
+                with breakable():
+                    result = act(case)
+                yield case, result
+
+
+def ordered_map(
+    act: Callable[[A], B], items: Iterable[A], jobs: int, halt: Halt = never, *, apart: bool = False, ahead: int = AHEAD
 ) -> Iterator[B]:
-    """``act`` applied to every item, in order, by ``executor``, which has up to ``ahead`` of them at a time. Work that
-    is lost with a worker of somebody else's executor is left out; ``lost`` gets what that says."""
-    own = executor if isinstance(executor, _Processes) else None
-    lost = None if own else [] if lost is None else lost
-    killed = False
-    waiting = iter(items)
-    flying = deque(executor.submit(_outcome, act, item) for item in islice(waiting, ahead))
+    """The results of a :func:`campaign` in which no result may be missing."""
+    found = campaign(act, items, jobs, halt, apart=apart, ahead=ahead, goes_on=False)
+    return (result for _, result in found if result is not None)
+
+
+def _handed_out(
+    act: Callable[[A], B], cases: Iterator[A], executor: Executor, ahead: int, halt: Halt, lost: list[str] | None
+) -> Iterator[tuple[A, B | None]]:
+    """``executor`` has up to ``ahead`` cases at a time."""
+    own, killed = executor if isinstance(executor, _Processes) else None, False
+    submitted = ((case, executor.submit(_outcome, act, case)) for case in cases)
+    flying = deque(islice(submitted, ahead))
     try:
         while flying and not killed and not halt():
-            done = wait((flying[0],), LOOK_EVERY).done
+            done = wait((flying[0][1],), LOOK_EVERY).done
             killed = own is not None and own.killed
             if done and not killed:
-                yield from _result(flying.popleft(), lost)
-                flying += [executor.submit(_outcome, act, item) for item in islice(waiting, 1)]
-        begun = [future for future in flying if not future.cancel()]
+                yield from _result(*flying.popleft(), lost)
+                flying += islice(submitted, 1)
+        begun = {future: case for case, future in flying if not future.cancel()}
         if own:
             own.signal(signal.SIGTERM)
         if wait(begun, GRACE).not_done and own:
             own.end()
-        for future in begun:
+        for future, case in begun.items():
             if future.done():
                 with suppress(OvnswapError):
-                    yield from _result(future, lost)
+                    yield from _result(case, future, lost)
         if killed:
             raise _killed()
     finally:
-        for future in flying:
+        for _, future in flying:
             future.cancel()
 
 
@@ -204,22 +185,24 @@ def _outcome(act: Callable[[A], B], item: A) -> Outcome:
         return None, error
 
 
-def _result(future: Future[Outcome], lost: list[str] | None) -> Iterator[Any]:
-    """The result, if there is one. Raises what the work has raised. ``lost`` gets what somebody else's executor says of
-    work that it has lost; it is None for our own."""
+def _result(case: A, future: Future[Outcome], lost: list[str] | None) -> Iterator[tuple[A, Any]]:
+    """The case with its result, unless it was broken off. Raises what the work has raised. ``lost`` gets what somebody
+    else's executor says of work that it has lost; it is None for our own."""
     try:
         result, error = future.result()
     except BrokenExecutor:
         raise _killed() from None
     except Exception as died:  # a worker has; its scheduler says so in an exception of its own
-        if lost is None:
+        if lost is not None:
+            lost.append(f"{type(died).__name__}: {died}")
+        elif not isinstance(died, WorkerKilled):
             raise
-        lost.append(f"{type(died).__name__}: {died}")
+        yield case, None
         return
     if error is not None:
         raise error
     if result is not None:
-        yield result
+        yield case, result
 
 
 def _killed() -> WorkerKilled:
@@ -230,11 +213,11 @@ def _killed() -> WorkerKilled:
 
 class _Processes(ThreadPoolExecutor):
     """Processes of our own: each thread hands its work to one, and waits for the result. ``killed``: one was lost, and
-    there is no ``instead``."""
+    the work does not go on with another."""
 
-    def __init__(self, jobs: int, instead: Callable[[Any], Any] | None = None) -> None:
+    def __init__(self, jobs: int, *, goes_on: bool) -> None:
         super().__init__(jobs, initializer=self._start)
-        self._instead = instead
+        self._goes_on = goes_on
         self.killed = False
         self._own = local()
         self._started: list[tuple[Thread, SpawnProcess]] = []
@@ -260,9 +243,9 @@ class _Processes(ThreadPoolExecutor):
             self._own.pipe.send(work)
             outcome: Outcome = self._own.pipe.recv()
         except (EOFError, OSError):
-            if self._instead is not None and not self._over:
+            if self._goes_on and not self._over:
                 self._start()
-                return self._instead(work[-1]), None
+                raise _killed() from None
             self.killed = True
             raise BrokenExecutor from None
         return outcome

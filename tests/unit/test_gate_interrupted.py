@@ -60,11 +60,6 @@ def test_what_was_done_before_a_worker_was_killed_is_there() -> None:
         next(found)
 
 
-def test_another_worker_takes_the_place_of_one_that_is_killed() -> None:
-    found = worker_pool.ordered_map(_third_dies, range(5), 2, instead=lambda number: -number)
-    assert [*found] == [0, 1, -2, 3, 4]
-
-
 def test_a_campaign_names_the_case_of_each_result_and_begins_none_too_late() -> None:
     cases = [4, 1, 2, 3]
     assert [*worker_pool.campaign(_third_dies, cases, 2, worker_pool.never)] == [(4, 4), (1, 1), (2, None), (3, 3)]

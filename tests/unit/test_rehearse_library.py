@@ -86,7 +86,7 @@ class Dying(ThreadPoolExecutor):
 
 def test_a_worker_that_dies_costs_its_own_work_alone(monkeypatch: pytest.MonkeyPatch) -> None:
     with Dying() as executor:
-        assert list(worker_pool.by_executor(abs, range(6), executor, 4)) == [0, 1, 3, 4, 5]
+        assert [one for _, one in worker_pool.campaign(abs, range(6), 1, executor=executor)] == [0, 1, None, 3, 4, 5]
     monkeypatch.setattr(worker_pool, "GROUP_SIZE", 2)
     with Dying() as executor:
         assert rehearse(planned(), executor=executor, **SOME).stopped.endswith(": 2 of 6 runs")
@@ -98,13 +98,14 @@ def fails(number: int) -> int:
 
 def test_what_the_work_itself_raises_is_raised() -> None:
     with ThreadPoolExecutor(1) as executor, pytest.raises(OvnswapError, match="number 7"):
-        list(worker_pool.by_executor(fails, [7], executor, 1))
+        list(worker_pool.campaign(fails, [7], 1, executor=executor))
 
 
-def test_an_executor_is_not_waited_for_when_nobody_wants_more() -> None:
+def test_an_executor_is_not_waited_for_when_nobody_wants_more(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(worker_pool, "GROUPS_AHEAD", 8)
     found: list[int] = []
     with ThreadPoolExecutor(1) as executor:
-        for one in worker_pool.by_executor(abs, range(1000), executor, 8, lambda: len(found) >= 2):
+        for one, _ in worker_pool.campaign(abs, range(1000), 1, lambda: len(found) >= 2, executor=executor):
             found.append(one)
     assert 2 <= len(found) <= 2 + 8
 
