@@ -9,17 +9,17 @@ from collections.abc import Callable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from pathlib import Path
-from typing import Any
 
 import click
 
 from harness import runbook
+from harness.cluster import Versions
 from harness.cluster.spec import ClusterSpec
 from harness.collect import is_cluster_file
 from harness.commands import programs, twin
 from harness.commands.at_least import at_least_option, enough
 from harness.commands.lint import check_alone, read_file, say_left_out
-from harness.commands.option_values import ClusterOptions
+from harness.commands.option_values import ClusterOptions, Options
 from harness.commands.options import details_option, from_option, output_options, shared_option
 from harness.commands.output import check_writable, say, write
 from harness.commands.programs import Program
@@ -55,6 +55,60 @@ from harness.util.signals import stopping
 
 BUDGET, FOR_MUTANTS = "60s", "90s"
 CODES = {PASSED: ExitCode.OK, FAILED: ExitCode.FAILED, NOTHING: ExitCode.INCONCLUSIVE}
+
+
+@dataclass(frozen=True, slots=True)
+class GateOptions(Options):
+    """What is tried, on which clusters, and where the result goes."""
+
+    base: str | None
+    node: str
+    verb: str | None
+    members: int | None
+    froms: tuple[str, ...]
+    kubernetes: str | None
+    kube_ovn: str | None
+    ovs: str | None
+    time_budget: str | None
+    at_least: str | None
+    runs: int | None
+    jobs: int | None
+    replays: int
+    time_scale: float
+    corpus: Path | None
+    mutants: bool
+    as_is: bool
+    controller: str | None
+    manifests: Path | None
+    fault: str | None
+    strict: bool
+    sandbox: bool
+    report: Path | None
+    job_summary: Path | None
+    form: str
+    path: Path | None
+    details: bool
+    arguments: tuple[str, ...] = ()
+    """What stands behind ``--``."""
+    profiles: tuple[Versions, ...] = ()
+    """The releases that are tried."""
+
+    @property
+    def cluster(self) -> ClusterOptions:
+        return ClusterOptions(
+            kubernetes=self.kubernetes, kube_ovn=self.kube_ovn, ovs=self.ovs, time_scale=self.time_scale
+        )
+
+    def budget(self, usual: str = "all") -> float | None:
+        """The seconds of ``--time-budget``; None for all."""
+        asked = self.time_budget or usual
+        return None if asked == "all" else seconds_of(asked)
+
+    def check_without(self, mode: str, *names: str) -> None:
+        """Raises :class:`BadInput` if one of the options ``names`` is given, which have no effect with ``mode``."""
+        if stray := next((name for name in names if getattr(self, name)), None):
+            todo = "leave --as-is out" if mode == "--as-is" else "leave it out"
+            raise BadInput(f"--{stray.replace('_', '-')} has no effect with {mode}", todo=todo)
 
 
 @click.command(cls=programs.RunsPrograms)
@@ -125,7 +179,7 @@ CODES = {PASSED: ExitCode.OK, FAILED: ExitCode.FAILED, NOTHING: ExitCode.INCONCL
 @output_options("text", "json", "junit", "github")
 @details_option
 @click.pass_context
-def gate(context: click.Context, /, subjects: tuple[str, ...], base: str | None, **values: Any) -> None:
+def gate(context: click.Context, /, subjects: tuple[str, ...], **_: object) -> None:
     """Say whether each RUNBOOK (a file) or PROCEDURE (guarded, documented, or guarded:remove, ...) may be used.
 
     Each is read by lint, then run in the simulator on clusters of several sizes, releases and parts of the node:
@@ -141,45 +195,52 @@ def gate(context: click.Context, /, subjects: tuple[str, ...], base: str | None,
     Exit codes: 0 passed, as far as the time budget went, 1 failed (a lint error, a run that ends badly, or worse than
     BASE), 2 bad input, 7 too little was tried to say anything, or less than --at-least demands, 130 interrupted.
     """
-    form, path, details = values.pop("form") or "text", values.pop("path"), values.pop("details")
-    check_writable(path)
-    controller = values.pop("controller")
-    if not subjects and controller is None:
+    asked = GateOptions.of(context.params | {"form": context.params["form"] or "text"})
+    check_writable(asked.path)
+    if not subjects and asked.controller is None:
         raise click.MissingParameter(ctx=context, param=context.command.params[0])
-    subjects, last = _told_apart(subjects, needed=controller is None)
-    values["froms"] = (*values["froms"], *last)
-    is_kept = values["mutants"] or any(Path(name).is_file() and is_export(read_file(name)) for name in subjects)
-    values["profiles"] = tuple(
-        {versions_of(ClusterOptions.of(values), row): 0 for row in (PROFILES if is_kept else IN_USE)}
-    )
-    if controller is not None:
-        context.exit(_run_controller(controller, subjects, values, form, path))
-    if values["fault"]:
+    subjects, last = _told_apart(subjects, needed=asked.controller is None)
+    is_kept = asked.mutants or any(Path(name).is_file() and is_export(read_file(name)) for name in subjects)
+    profiles = tuple({versions_of(asked.cluster, row): 0 for row in (PROFILES if is_kept else IN_USE)})
+    asked = replace(asked, froms=(*asked.froms, *last), arguments=context.meta[programs.ARGUMENTS], profiles=profiles)
+    if asked.controller is not None:
+        context.exit(_run_controller(asked.controller, subjects, asked))
+    if asked.fault:
         raise BadInput("--fault has no effect without --controller", todo="leave it out")
-    values["arguments"] = context.meta[programs.ARGUMENTS]
-    if values.pop("as_is"):
-        context.exit(_run_as_is(subjects, values, form, path))
-    make_directory(values["report"])
-    settings, home = _settings(values), _home(values)
-    if home is not None:
+    if asked.as_is:
+        context.exit(_run_as_is(subjects, asked))
+    make_directory(asked.report)
+    directory = asked.corpus or corpus_stage.beside()
+    settings = Settings(
+        # A number of runs is the same work each time only if a busy machine can't cut it short.
+        budget=asked.budget(FOR_MUTANTS if asked.mutants else "all" if asked.runs else BUDGET),
+        runs=asked.runs,
+        jobs=asked.jobs or os.cpu_count() or 1,
+        profiles=profiles,
+        corpus=corpus_stage.read(directory) if directory is not None else (),
+        replays=asked.replays,
+        time_scale=asked.time_scale,
+        strict=asked.strict,
+    )
+    if (home := _home(asked)) is not None:
         settings = replace(settings, profiles=(home.versions,))
-    if values["mutants"]:
-        context.exit(measured(subjects, base, values, form, path))
-    given = [_given(name, values, home) for name in subjects]
-    old = _given(base, {**values, "verb": values["verb"] or "all"}, home) if base is not None else None
+    if asked.mutants:
+        context.exit(measured(subjects, asked, settings))
+    given = [_given(name, asked, home) for name in subjects]
+    old = _given(asked.base, replace(asked, verb=asked.verb or "all"), home) if asked.base is not None else None
     found: list[GateResult] = []
     with stopping() as stop:
         settings = replace(settings, stopped=stop)
         for one in given:
-            found += one.judged(settings if home or values["kube_ovn"] else one.on_its_release(settings))
+            found += one.judged(settings if home or asked.kube_ovn else one.on_its_release(settings))
             if stop.heard:
                 break
         if old is not None and not stop.heard:
             _compare(found, old, settings)
     for result in found:
-        result.at_least = values["at_least"]
-    _keep(found, [], values["report"], values["job_summary"])
-    write(_rendered(found, [], form, details=details), path, folds=form == "text")
+        result.at_least = asked.at_least
+    _keep(found, [], asked)
+    write(_rendered(found, [], asked.form, details=asked.details), asked.path, folds=asked.form == "text")
     context.exit(ExitCode.INTERRUPTED if stop.heard else CODES[overall(found)])
 
 
@@ -238,13 +299,13 @@ class _Given:
         return _gate(subject, settings)
 
 
-def _given(name: str, values: dict[str, Any], home: ClusterSpec | None) -> _Given:
+def _given(name: str, asked: GateOptions, home: ClusterSpec | None) -> _Given:
     """Programs are run, and pages that can't be read are typed. Raises :class:`BadInput` for what is no runbook, and
     for what can be neither read nor run."""
     runs, unread = programs.is_program(name), None
     subjects: list[Subject] = []
     try:
-        subjects = _subjects(name, values, home)
+        subjects = _subjects(name, asked, home)
     except BadInput as error:
         none = " is no runbook: " in str(error) and not (runs and programs.calls_others(name))
         is_typed = " not understood" in str(error) or runbook.AIMLESS in str(error)
@@ -252,8 +313,8 @@ def _given(name: str, values: dict[str, Any], home: ClusterSpec | None) -> _Give
             raise
         unread = error
     runs = runs or any(one.typed for one in subjects)
-    data, arguments = read_file(name) if unread or runs else b"", values["arguments"]
-    if values["sandbox"] and (unread or runs) and (why := programs.unavailable()):
+    data, arguments = read_file(name) if unread or runs else b"", asked.arguments
+    if asked.sandbox and (unread or runs) and (why := programs.unavailable()):
         raise BadInput(f"{name} can't be run here", why=why, todo="leave --sandbox out: shell scripts need none")
     why = programs.unavailable(name) if unread or runs else ""
     why = why or programs.to_fill_in(data)
@@ -261,84 +322,62 @@ def _given(name: str, values: dict[str, Any], home: ClusterSpec | None) -> _Give
         raise unread
     if not (runs or unread) or why:
         return _Given(subjects, why=why)
-    if values["node"] and not arguments and re.search(rb"\$\{?1\b", data):
-        arguments = (values["node"],)
-    program = Subject(name, "run", "script", name, 1, data, base=_where(values, home), froms=tuple(values["froms"]))
+    if asked.node and not arguments and re.search(rb"\$\{?1\b", data):
+        arguments = (asked.node,)
+    program = Subject(name, "run", "script", name, 1, data, base=_where(asked, home), froms=asked.froms)
     return _Given(subjects, replace(program, arguments=arguments), unread=unread)
 
 
-def _where(values: dict[str, Any], home: ClusterSpec | None) -> ClusterSpec:
+def _where(asked: GateOptions, home: ClusterSpec | None) -> ClusterSpec:
     """The cluster on which programs run: the files', or the usual one with a spare node."""
-    return home or replace(USUAL, members=values["members"] or 3, spares=1, versions=values["profiles"][0])
+    return home or replace(USUAL, members=asked.members or 3, spares=1, versions=asked.profiles[0])
 
 
-def _run_as_is(subjects: Sequence[str], values: dict[str, Any], form: str, path: Path | None) -> ExitCode:
+def _run_as_is(subjects: Sequence[str], asked: GateOptions) -> ExitCode:
     """Scripts that nobody reads first, on one cluster: the files', or the usual one with a spare node."""
     from harness.commands import as_is
 
-    strays = [name for name in ("node", "verb", "mutants", "report") if values[name]]
-    if strays or form not in ("text", "json"):
-        option = f"--{strays[0]}" if strays else f"-o {form}"
-        raise BadInput(f"{option} has no effect with --as-is", todo="leave --as-is out")
+    asked.check_without("--as-is", "node", "verb", "mutants", "report")
+    if asked.form not in ("text", "json"):
+        raise BadInput(f"-o {asked.form} has no effect with --as-is", todo="leave --as-is out")
     if missing := [name for name in subjects if not Path(name).is_file()]:
         raise BadInput(f"there is no script {missing[0]!r}", todo="name files that bash or Python runs")
-    spec, arguments = _where(values, _home(values)), values["arguments"]
-    budget = seconds_of(values["time_budget"]) if values["time_budget"] not in (None, "all") else None
+    spec, arguments, budget = _where(asked, _home(asked)), asked.arguments, asked.budget()
     tried: dict[str, as_is.Tried] = {}
     for name in subjects:
         case = as_is.case_of(Path(name), spec, None, arguments)
-        tried[name] = as_is.rehearse(Path(name), case, values["runs"], budget, values["jobs"], arguments)
+        tried[name] = as_is.rehearse(Path(name), case, asked.runs, budget, asked.jobs, arguments)
         if tried[name].stopped:
             break
-    if form == "json":
-        write(data.dump({"scripts": [as_is.data(*one) for one in tried.items()]}), path)
+    if asked.form == "json":
+        write(data.dump({"scripts": [as_is.data(*one) for one in tried.items()]}), asked.path)
     else:
-        write("\n".join(line for one in tried.items() for line in as_is.lines(*one)), path)
-    return programs.overall(enough(one.code, one.extent, values["at_least"]) for one in tried.values())
+        write("\n".join(line for one in tried.items() for line in as_is.lines(*one)), asked.path)
+    return programs.overall(enough(one.code, one.extent, asked.at_least) for one in tried.values())
 
 
-def _run_controller(command: str, events: Sequence[str], values: dict[str, Any], form: str, path: Path | None) -> int:
+def _run_controller(command: str, events: Sequence[str], asked: GateOptions) -> int:
     """A program that changes the members by itself, on one cluster."""
-    without = ("as_is", "at_least", "mutants", "node", "strict", "verb")
-    strays = [name.replace("_", "-") for name in without if values[name]]
-    if strays:
-        raise BadInput(f"--{strays[0]} has no effect with --controller", todo="leave it out")
-    make_directory(values["report"])
+    asked.check_without("--controller", "as_is", "at_least", "mutants", "node", "strict", "verb")
+    make_directory(asked.report)
     if why := programs.unavailable():
         raise BadInput(f"no controller can run here: {why}")
     from harness.commands import controllers
     from harness.lab_api.controllers import Controller
 
-    controller = Controller(command, Path.cwd(), values["manifests"] and values["manifests"].absolute())
-    budget = seconds_of(values["time_budget"]) if values["time_budget"] not in (None, "all") else None
-    where = _where(values, _home(values))
-    given = [(name, values[name]) for name in ("manifests", "members", "kubernetes", "kube_ovn", "ovs") if values[name]]
-    given = [("controller", command), *given, *(("from", name) for name in values["froms"])]
-    options = [word for name, value in given for word in (f"--{name.replace('_', '-')}", str(value))]
-    logs = values["report"] or state_directory() / f"gate-{time.strftime('%Y%m%d-%H%M%S')}-{os.getpid()}"
-    trial = controllers.Trial(where, values["runs"], values["fault"], budget, values["jobs"], options, logs)
+    controller = Controller(command, Path.cwd(), asked.manifests and asked.manifests.absolute())
+    budget, where = asked.budget(), _where(asked, _home(asked))
+    given = [
+        (name, getattr(asked, name)) for name in ("controller", "manifests", "members", "kubernetes", "kube_ovn", "ovs")
+    ]
+    given += [("from", name) for name in asked.froms]
+    options = [word for name, value in given if value for word in (f"--{name.replace('_', '-')}", str(value))]
+    logs = asked.report or state_directory() / f"gate-{time.strftime('%Y%m%d-%H%M%S')}-{os.getpid()}"
+    trial = controllers.Trial(where, asked.runs, asked.fault, budget, asked.jobs, options, logs)
     found = controllers.gated(controller, events, trial)
-    _keep([], [found], values["report"], values["job_summary"])
-    write(_rendered([], [found], form), path)
+    _keep([], [found], asked)
+    write(_rendered([], [found], asked.form), asked.path)
     return found.code
-
-
-def _settings(values: dict[str, Any]) -> Settings:
-    # A number of runs is the same work each time only if a busy machine can't cut it short.
-    usual = FOR_MUTANTS if values["mutants"] else "all" if values["runs"] else BUDGET
-    asked = values["time_budget"] or usual
-    budget = None if asked == "all" else seconds_of(asked)
-    directory = values["corpus"] or corpus_stage.beside()
-    return Settings(
-        budget=budget,
-        runs=values["runs"],
-        jobs=values["jobs"] or os.cpu_count() or 1,
-        profiles=values["profiles"],
-        corpus=corpus_stage.read(directory) if directory is not None else (),
-        replays=values["replays"],
-        time_scale=values["time_scale"],
-        strict=values["strict"],
-    )
 
 
 def _told_apart(names: Sequence[str], *, needed: bool = True) -> tuple[tuple[str, ...], tuple[str, ...]]:
@@ -366,26 +405,26 @@ def _tells_of_cluster(name: str, *, first: bool) -> bool:
         return False
 
 
-def _home(values: dict[str, Any]) -> ClusterSpec | None:
+def _home(asked: GateOptions) -> ClusterSpec | None:
     """The lab made from the files of ``--from``, None without any."""
-    if not values["froms"]:
+    if not asked.froms:
         return None
-    if values["members"] or values["mutants"]:
-        option = "--members" if values["members"] else "--mutants"
+    if asked.members or asked.mutants:
+        option = "--members" if asked.members else "--mutants"
         raise BadInput(f"{option} has no effect with --from", why="the files say who there is", todo="leave it out")
-    found = twin.of(values["froms"], ClusterOptions.of(values))
-    say(f"on: labs like the cluster of {', '.join(map(name_of, values['froms']))}")
+    found = twin.of(asked.froms, asked.cluster)
+    say(f"on: labs like the cluster of {', '.join(map(name_of, asked.froms))}")
     if found.assumptions:
         say(f"assumed: {'; '.join(found.assumptions)}")
     return found.spec
 
 
-def _subjects(text: str, values: dict[str, Any], home: ClusterSpec | None = None) -> list[Subject]:
+def _subjects(text: str, asked: GateOptions, home: ClusterSpec | None = None) -> list[Subject]:
     """What one argument stands for: a file if there is one of that name, else one of our procedures. ``home``: the
     cluster that it is tried on."""
-    base, froms = home or USUAL, tuple(values["froms"])
-    sizes = (values["members"],) if values["members"] else ()
-    verb = "" if values["verb"] in (None, "all") else values["verb"]
+    base, froms = home or USUAL, asked.froms
+    sizes = (asked.members,) if asked.members else ()
+    verb = "" if asked.verb in (None, "all") else asked.verb
     if by_name(text) and not Path(text).exists():
         found = [one for one in ours(text, sizes, base, froms) if verb in ("", one.verb)]
         if not found:
@@ -393,27 +432,24 @@ def _subjects(text: str, values: dict[str, Any], home: ClusterSpec | None = None
         return found
     data = read_file(text, f", or one of ours: {', '.join(VERBS)}")
     say_left_out(data, text)
-    if not values["verb"]:
+    if not asked.verb:
         with reading(text):
             check_alone(data, text, LABEL[0])
     with reading(text):
-        return of_file(data, text, values["node"], values["verb"] or "", sizes, base, froms)
+        return of_file(data, text, asked.node, asked.verb or "", sizes, base, froms)
 
 
-def measured(
-    subjects: Sequence[str], base: str | None, values: dict[str, Any], form: str, path: Path | None
-) -> ExitCode:
+def measured(subjects: Sequence[str], asked: GateOptions, settings: Settings) -> ExitCode:
     """Run ``--mutants``: how many planted mistakes the gate finds."""
-    if base is not None or values["at_least"] or form not in ("text", "json"):
+    if asked.base is not None or asked.at_least or asked.form not in ("text", "json"):
         raise BadInput("--mutants has no --against and no --at-least, and text or json", todo="leave the others out")
-    settings = _settings(values)
     scores = []
     with stopping() as stop:
-        for subject in [one for text in subjects for one in _measurable(text, values)]:
+        for subject in [one for text in subjects for one in _measurable(text, asked)]:
             scores.append(_measured(subject, settings, stop))
             if stop.heard:
                 break
-    write(data.dump(mutants_data(scores)) if form == "json" else "\n".join(mutants_lines(scores)), path)
+    write(data.dump(mutants_data(scores)) if asked.form == "json" else "\n".join(mutants_lines(scores)), asked.path)
     if stop.heard:
         return ExitCode.INTERRUPTED
     if any(score.percent < scoring.ENOUGH for score in scores if not score.few):
@@ -421,15 +457,15 @@ def measured(
     return ExitCode.INCONCLUSIVE if any(score.few for score in scores) else ExitCode.OK
 
 
-def _measurable(text: str, values: dict[str, Any]) -> list[Subject]:
+def _measurable(text: str, asked: GateOptions) -> list[Subject]:
     """A program is run with its mistakes, where it can be."""
     if not programs.is_program(text):
-        return _subjects(text, values)
+        return _subjects(text, asked)
     data = read_file(text)
     if why := programs.unavailable(text) or programs.to_fill_in(data):
         say(f"read, not run: {text}: {why}")
-        return _subjects(text, values)
-    return [Subject(text, "run", "script", text, 1, data, base=_where(values, None), arguments=values["arguments"])]
+        return _subjects(text, asked)
+    return [Subject(text, "run", "script", text, 1, data, base=_where(asked, None), arguments=asked.arguments)]
 
 
 def _measured(subject: Subject, settings: Settings, stopped: Callable[[], bool]) -> scoring.Score:
@@ -496,11 +532,9 @@ def _rendered(found: Sequence[GateResult], ran: Sequence[Program], form: str, *,
     return "\n".join(lines if found else lines[1:] if lines[:1] == [""] else lines)
 
 
-def _keep(
-    found: Sequence[GateResult], ran: Sequence[Program], directory: Path | None, job_summary: Path | None
-) -> None:
+def _keep(found: Sequence[GateResult], ran: Sequence[Program], asked: GateOptions) -> None:
     """The report's files, and what is appended to the summary of a job: as much as fits beside what is there."""
-    told = [line for one in ran for line in one.lines]
+    told, directory, job_summary = [line for one in ran for line in one.lines], asked.report, asked.job_summary
     try:
         if directory is not None:
             for name, form in (("gate.txt", "text"), ("gate.json", "json"), ("junit.xml", "junit")):

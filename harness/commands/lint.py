@@ -3,11 +3,9 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Sequence
 from contextlib import suppress
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from pathlib import Path
-from typing import Any
 
 import click
 
@@ -16,6 +14,7 @@ from harness.cluster import ClusterView
 from harness.cluster.spec import ClusterSpec
 from harness.commands import programs
 from harness.commands.labs import opened
+from harness.commands.option_values import Options
 from harness.commands.options import files_argument, output_options, source_options
 from harness.commands.output import check_writable, say, write
 from harness.commands.runbooks import lab_for
@@ -82,20 +81,16 @@ def _read(content: bytes, name: str, view: ClusterView, node: str, verb: str, *,
     return (as_book(other_member_leads(plan, view, node), view, name, lines),)
 
 
-def _on_labs(
-    source: ClusterSource, labs: Sequence[tuple[runbook.WrittenFor, ClusterSpec]], content: bytes, name: str, node: str
-) -> list[tuple[Runbook, ClusterView]]:
-    """Each procedure with the view of the lab that it is written for."""
-    found = []
-    for one, spec in labs:
-        own = spec.nodes == one.spec.nodes
-        words = f"sim, a simulated cluster as {name} has it: {one.words()}" if own else source.words()
-        say(f"for: {words}; for a cluster of yours: ovnswap collect -h")
-        with opened(source, spec) as lab:
-            view = lab.view()
-        books = runbook.read(content, name, view, node or (one.node if own else ""), lab=True, verb=one.verb)
-        found.append((next(book for book in books if book.line == one.line), view))
-    return found
+@dataclass(frozen=True, slots=True)
+class LintOptions(Options):
+    """The runbook, which of its procedures is judged, and where the result goes."""
+
+    file: str
+    node: str
+    verb: str | None
+    strict: bool
+    form: str | None
+    path: Path | None
 
 
 @click.command(cls=programs.RunsPrograms)
@@ -111,38 +106,37 @@ def _on_labs(
 @output_options("text", "json", "sarif")
 @source_options
 @click.pass_context
-def lint(context: click.Context, /, file: str, node: str, verb: str | None, strict: bool, **values: Any) -> None:
+def lint(context: click.Context, /, **_: object) -> None:
     """Say what is wrong with RUNBOOK (a page, a script). It is played on a lab, or run in a sandbox.
 
     Each finding has an id, a line, the reason, and what to write instead. Exit codes: 0 no errors, 1 errors (with
     --strict: or warnings), 2 no runbook, or nothing says which node it is about.
     """
-    form, path = values.pop("form"), values.pop("path")
-    check_writable(path)
-    content = read_file(file)
-    check_subject(content, file, "lint RUNBOOK")
+    asked = LintOptions.of(context.params)
+    check_writable(asked.path)
+    content = read_file(asked.file)
+    check_subject(content, asked.file, "lint RUNBOOK")
     source = ClusterSource.of(context)
-    say_left_out(content, file)
-    with reading(file):
-        books, found = _read_or_run(context, source, content, file, node, verb)
-    if form == "json":
-        write(data.dump(report.as_data(books, found)), path)
-    elif form == "sarif":
-        write(data.dump(report.sarif(found)), path)
+    say_left_out(content, asked.file)
+    with reading(asked.file):
+        books, found = _read_or_run(context, source, content, asked)
+    if asked.form in ("json", "sarif"):
+        write(data.dump(report.as_data(books, found) if asked.form == "json" else report.sarif(found)), asked.path)
     else:
-        write("\n".join(report.lines(books, found)), path)
-    if any(one.level == ERROR or (strict and one.level != NOTE) for one in found):
+        write("\n".join(report.lines(books, found)), asked.path)
+    if any(one.level == ERROR or (asked.strict and one.level != NOTE) for one in found):
         context.exit(ExitCode.FAILED)
 
 
 def _read_or_run(
-    context: click.Context, source: ClusterSource, content: bytes, file: str, node: str, verb: str | None
+    context: click.Context, source: ClusterSource, content: bytes, asked: LintOptions
 ) -> tuple[list[Runbook], list[Finding]]:
     """What the rules find in the commands that it types, and what goes wrong in a run without a fault. Where the rules
     can't follow a program, the run alone judges."""
+    file, node = asked.file, asked.node
     bound, unread, is_program = list[tuple[Runbook, ClusterView]](), None, programs.is_program(file)
     try:
-        bound = _bound(context, source, content, file, node, verb)
+        bound = _bound(context, source, content, asked)
     except BadInput as error:
         unread = error
     books, found = [book for book, _ in bound], [finding for book, view in bound for finding in judge(book, view)]
@@ -189,23 +183,28 @@ def _small(asked: ClusterSpec, view: ClusterView, text: str) -> ClusterSpec:
 
 
 def _bound(
-    context: click.Context, source: ClusterSource, content: bytes, file: str, node: str, verb: str | None
+    context: click.Context, source: ClusterSource, content: bytes, asked: LintOptions
 ) -> list[tuple[Runbook, ClusterView]]:
-    """Its procedures, each with its cluster."""
-    on_lab = not source.files and source.backend in executors.LAB_BACKENDS
-    written = runbook.written_for(content, file, verb or "") if on_lab else []
-    if written:
-        if verb is None:
-            check_alone(content, file, written[0].spec.label[0])
-        chosen = (one for one in written if verb in (None, "all", one.verb))
-        labs = [(one, lab_for(context, source.spec(), one, node)) for one in chosen]
-        bound = _on_labs(source, labs, content, file, node)
-    else:
+    """Its procedures, each with its cluster: the lab that it is written for, unless the user names a cluster."""
+    file, node, verb, on_lab = asked.file, asked.node, asked.verb, source.backend in executors.LAB_BACKENDS
+    written = runbook.written_for(content, file, verb or "") if on_lab and not source.files else []
+    bound = list[tuple[Runbook, ClusterView]]()
+    if written and verb is None:
+        check_alone(content, file, written[0].spec.label[0])
+    for one in (one for one in written if verb in (None, "all", one.verb)):
+        spec = lab_for(context, source.spec(), one, node)
+        own = spec.nodes == one.spec.nodes
+        words = f"sim, a simulated cluster as {file} has it: {one.words()}" if own else source.words()
+        say(f"for: {words}; for a cluster of yours: ovnswap collect -h")
+        with opened(source, spec) as lab:
+            view = lab.view()
+        books = runbook.read(content, file, view, node or (one.node if own else ""), lab=True, verb=one.verb)
+        bound.append((next(book for book in books if book.line == one.line), view))
+    if not written:
         say_assumptions(cluster := look(source))
         if verb is None:
             check_alone(content, file, cluster.view.label[0])
-        books = _read(content, file, cluster.view, node, verb or "", lab=source.backend in executors.LAB_BACKENDS)
-        bound = [(book, cluster.view) for book in books]
+        bound = [(book, cluster.view) for book in _read(content, file, cluster.view, node, verb or "", lab=on_lab)]
     bound = [(book, view) for book, view in bound if verb in (None, "all", book.verb)]
     if not bound:
         raise BadInput(f"{file} has no procedure to {verb} a node", todo="leave --verb out")
