@@ -346,10 +346,10 @@ class Shell:
             try:
                 self.watcher.spend(STEP)
                 method = getattr(self, f"_{_SAME.get(kind, kind)}", None)
-                if node.has_error or method is None or (node.next_sibling and node.next_sibling.type == "&"):
-                    raise Unknown(
-                        f"{text[:80]}: {'syntax error' if node.has_error else 'this shell does not have that'}"
-                    )
+                if grammar.is_wrong(node):
+                    raise Unknown(f"{text[:80]}: syntax error")
+                if method is None or (node.next_sibling and node.next_sibling.type == "&"):
+                    raise Unknown(f"{text[:80]}: this shell does not have that")
                 if kind in ("list", "pipeline", "negated_command"):
                     self.last = await method(node, streams, redirects)
                 elif text == "exec":  # exec >>log: nobody reads what is printed anyway

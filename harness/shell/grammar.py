@@ -18,6 +18,7 @@ if TYPE_CHECKING:
 
 _DOLLAR = "\ue003"
 """Stands for a ``$`` that begins nothing."""
+_RESERVED = (b"then", b"elif", b"else", b"fi", b"do", b"done", b"esac", b"}")
 EXPANSIONS = frozenset({"simple_expansion", "expansion", "command_substitution", "arithmetic_expansion"})
 
 
@@ -62,6 +63,17 @@ def _missing(root: Node, script: bytes) -> Iterator[tuple[int, bytes]]:
 
 def _ends_with_list(pipeline: Node) -> bool:
     return pipeline.named_children[-1].type == "list"
+
+
+def is_wrong(node: Node) -> bool:
+    """Whether bash finds a syntax error in a statement, which it reads as a whole before it runs any of it. The grammar
+    takes a ``fi`` without its ``if`` for a command."""
+    nodes = [node] if node.parent is not None and node.parent.type == "program" else []
+    while nodes:
+        if (one := nodes.pop()).type == "command_name" and one.text in _RESERVED:
+            return True
+        nodes += one.children
+    return node.has_error
 
 
 def shown(part: bytes | None) -> str:

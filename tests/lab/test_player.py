@@ -11,6 +11,7 @@ import pytest
 from support_cli import ovnswap
 
 from harness.cluster.spec import ClusterSpec
+from harness.errors import BadInput
 from harness.lab_api import scripts
 
 N = "kubectl -n kube-system"
@@ -52,6 +53,12 @@ def test_it_starts_nothing_writes_nothing_and_reads_only_what_it_names(tmp_path,
 )
 def test_a_loop_ends_by_the_clock_or_by_its_turns(tmp_path, loop):
     assert played(tmp_path, loop).faults == ("the script does not end",)
+
+
+@pytest.mark.parametrize("text", ["for a in b; do\n  exit 0\n  fi\ndone", "if false; then\n  :\n  done\nfi"])
+def test_a_syntax_error_counts_in_a_line_that_is_never_reached(tmp_path, text):
+    with pytest.raises(BadInput, match="syntax error"):
+        played(tmp_path, text)
 
 
 def test_lint_speaks_of_the_lines_behind_a_loop_that_never_ends(tmp_path):
