@@ -9,10 +9,10 @@ import time
 from collections.abc import Callable, Iterable, Sequence
 from contextlib import nullcontext
 from dataclasses import asdict, dataclass, replace
-from functools import partial
+from math import ceil
 from pathlib import Path
-from typing import Any
 
+from harness import runbook
 from harness.cluster.spec import ClusterSpec
 from harness.commands.output import say
 from harness.commands.programs import VERDICTS, is_program
@@ -23,7 +23,7 @@ from harness.gate.cluster_matrix import ClusterVariant
 from harness.gate.gate import Settings
 from harness.gate.subject import Subject
 from harness.gate.verdict import LONGEST_STALL, GateResult, Refused, StageResult, fails, figures, ways
-from harness.lab_api.program import hides_nodes, home_of, named_nodes
+from harness.lab_api.program import Program, hides_nodes, home_of, named_nodes
 from harness.lab_api.scripts import PLAYED, Ran, run
 from harness.lint import CAUSES, LINES, WARNING, Finding
 from harness.lint.rules import FAILS, UNTRIED
@@ -65,6 +65,28 @@ RUNS = 12
 
 
 SCRIPT = Wanted("script", "run", "")
+
+
+@dataclass(frozen=True, slots=True)
+class Script:
+    """What is run, with its ``arguments``. ``data``: the part of a page that is typed; ``way``: the only one that is
+    allowed."""
+
+    path: Path
+    arguments: Sequence[str] = ()
+    data: bytes = b""
+    way: str = ""
+
+    def run(self, case: Case, stopped: Callable[[], bool] = is_cancelled, last: int = 0) -> Ran:
+        """See :func:`harness.lab_api.scripts.run`."""
+        return run(
+            *(self.path, case.spec, case.hits, case.seed, stopped),
+            arguments=self.arguments, moved=case.moved, data=self.data, last=last, way=self.way,
+        )  # fmt: skip
+
+    def again(self, case: Case, stopped: Callable[[], bool] = never) -> Again:
+        """How ``case`` is run once more, without its faults."""
+        return lambda spec, last: self.run(replace(case, spec=spec, hits=()), stopped, last)
 
 
 @dataclass(frozen=True, slots=True)
@@ -119,22 +141,28 @@ class Tried:
         return ExitCode.OK if self.hurt and not self.untried else ExitCode.INCONCLUSIVE
 
 
-def gated(subject: Subject, settings: Settings) -> GateResult:
+def gated(subject: Subject, settings: Settings, way: str = "") -> GateResult:
     """Run a program for the gate: without a fault on clusters of all releases, led by the first member and by another,
-    with drawn delays; then, if all goes well, with a fault at each of its changes.
+    with drawn delays; then, if all goes well, with a fault at each of its changes. ``way``: the only one that is
+    allowed; the rules are then left to the caller.
 
     Raises :class:`BadInput` for what can't be run here, or changes nothing.
     """
-    home = case_of(Path(subject.file), subject.base, None, subject.arguments).spec
+    script = Script(Path(subject.file), subject.arguments, subject.data, way)
+    home = case_of(script.path, subject.base, None, subject.arguments, subject.verb * subject.among_others).spec
     shapes: dict[Case, ClusterVariant] = {}
-    for row in range(min(CALM, max(1, (settings.runs or 99) // 4))):
+    budget, most = (
+        settings.budget and settings.budget * settings.share,
+        settings.runs and ceil(settings.runs * settings.share),
+    )
+    for row in range(min(CALM, max(1, (most or 99) // 4))):
         base = replace(home, versions=settings.profiles[row % len(settings.profiles)])
         shape = ClusterVariant(home.members, "run as it is", bool(row % 2), base.versions, base=base)
         shapes[Case(SCRIPT, base, seed=row or None, moved=shape.moved)] = shape
     first, *others = shapes
-    budget, left = settings.budget, settings.runs and max(1, settings.runs - len(shapes))
-    about = subject.arguments, others, subject.data
-    tried = rehearse(Path(subject.file), first, left, budget, settings.jobs, *about, stopped=settings.stopped)
+    tried = rehearse(
+        script, first, most and max(1, most - len(shapes)), budget, settings.jobs, others, settings.stopped
+    )
     refused = tuple(dict.fromkeys(one for ran in tried.all_runs for one in ran.refused))
     _check_lab(subject, tried.calm, refused=bool(refused))
     made = [("calm", first, tried.calm), *(("calm", *one) for one in tried.others)]
@@ -145,11 +173,11 @@ def gated(subject: Subject, settings: Settings) -> GateResult:
     stories, found = [], tuple[Finding, ...]()
     for story in ways(runs):
         ran, case = known[story.shortest.digest], story.shortest.case
-        asked = ran.blamed if case.hits else cause(subject, case.spec, ran, _again(subject, case, settings.stopped))
+        asked = ran.blamed if case.hits else cause(subject, case.spec, ran, script.again(case, settings.stopped))
         where = asked or Asked(0.0, "", "")
         stories.append(replace(story, line=where.line, file=where.file, recording=ran.judged.recording))
-    if not tried.stopped:
-        found = findings(subject, first.spec, tried.calm, _again(subject, first, settings.stopped))
+    if not tried.stopped and not way:
+        found = findings(subject, first.spec, tried.calm, script.again(first, settings.stopped))
     waits = [never_ends(subject, ran.last) for _, ran in tried.hurt if ran.last and ran.waits and not ran.faults]
     found = tuple({(one.rule, one.file, one.line, one.seen): one for one in (*found, *filter(None, waits))}.values())
     partial = "" if len(tried.hurt) == tried.total or stories else f"{len(tried.hurt)} of {tried.total} faults tried"
@@ -172,10 +200,21 @@ def gated(subject: Subject, settings: Settings) -> GateResult:
     )
 
 
-def _again(subject: Subject, case: Case, stopped: Callable[[], bool] = never) -> Again:
-    """How ``case`` is run once more."""
-    options: dict[str, Any] = {"arguments": subject.arguments, "moved": case.moved, "data": subject.data}
-    return lambda spec, last: run(Path(subject.file), spec, (), case.seed, stopped, last=last, **options)
+def gated_page(page: Subject, base: ClusterSpec, node: str, settings: Settings) -> GateResult:
+    """Play a procedure of a page as a script is played, on the cluster that it names, or else on ``base``.
+
+    Raises :class:`BadInput` if it can't be played, or is only an example for the asked size or ``node``.
+    """
+    path, verb = Path(page.file), page.verb * page.among_others
+    data = runbook.only(page.data, page.file, verb) if verb else page.data
+    home = home_of(path, base, verb=verb)
+    here, view = Program.of(path, home, data=data).here, page.view(replace(page.usual, members=home.members, base=home))
+    book, *_ = runbook.read(data, page.file, view, node or here, lab=not page.froms, verb=page.verb)
+    if book.untried:
+        raise BadInput(f"line {book.untried[0].line} can't be tried")
+    if not book.fits or book.node.name != here or page.sizes not in ((), (home.members,)):
+        raise BadInput("its names are an example's on this cluster")
+    return gated(replace(page, procedure="script", data=data, base=home), settings, PLAYED)
 
 
 def linted(subject: Subject, book: Runbook | None = None) -> tuple[Runbook, list[Finding]]:
@@ -186,20 +225,21 @@ def linted(subject: Subject, book: Runbook | None = None) -> tuple[Runbook, list
     """
     case = case_of(Path(subject.file), subject.base, None, subject.arguments)
     way = PLAYED if book and not (book.untried and is_program(subject.file)) else ""
-    calm = run(Path(subject.file), case.spec, arguments=subject.arguments, data=subject.data, way=way)
-    _check_changes(Path(subject.file), calm)
+    script = Script(Path(subject.file), subject.arguments, subject.data)
+    calm = replace(script, way=way).run(case, never)
+    _check_changes(script.path, calm)
     _check_lab(subject, calm, refused=bool(calm.refused))
     if book and calm.code and not calm.made and not calm.harm:
         raise BadInput(
             f"{subject.file}:{calm.line}: it stops before its first change", why="the lab's cluster is healthy"
         )
-    found = [] if book else [*findings(subject, case.spec, calm, _again(subject, case))]
+    found = [] if book else [*findings(subject, case.spec, calm, script.again(case))]
     for one in (one for one in calm.refused if one.changes or one.decides):
         level, why = LINES[UNTRIED]
         fix = "try it on a cluster that may break"
         found.append(Finding(UNTRIED, level, one.file or subject.file, one.line or 1, one.what, why, DOCS, fix))
     if (wrong := calm.faults or (calm.stall or ())[1:]) and not any(one.rule in CAUSES for one in found):
-        asked = cause(subject, case.spec, calm, _again(subject, case)) or Asked(0.0, "", "")
+        asked = cause(subject, case.spec, calm, script.again(case)) or Asked(0.0, "", "")
         seen, fix = f"{asked.typed}: {wrong[0]}", f"ovnswap rehearse {subject.file} --as-is --calm tells how"
         why = "a run without any fault went wrong"
         level = WARNING if book and not calm.faults else LINES[FAILS][0]  # the pause depends on who leads
@@ -232,10 +272,11 @@ def _summary(case: Case, ran: Ran) -> RunSummary:
     return replace(found, verdict=Verdict.STUCK, reasons=(f"{ran.stall[1]}, {LONGEST_STALL:.0f} s are allowed",))
 
 
-def case_of(path: Path, spec: ClusterSpec, seed: int | None, arguments: Sequence[str]) -> Case:
+def case_of(path: Path, spec: ClusterSpec, seed: int | None, arguments: Sequence[str], verb: str = "") -> Case:
     """The script on the cluster that it is written for, or else on ``spec``. Names that its text hides in variables are
-    learnt by running it: up to the first node that the lab lacks, and again on a lab with that node."""
-    home, typed = home_of(path, spec, arguments), list[str]()
+    learnt by running it: up to the first node that the lab lacks, and again on a lab with that node.
+    ``verb``: the one procedure of a page that is typed."""
+    home, typed = home_of(path, spec, arguments, verb=verb), list[str]()
     for _ in range(6 if not spec.nodes and hides_nodes(path, home) else 0):
         ran = run(path, home, arguments=arguments, last=99)
         said = [text for one in (*ran.calls, *ran.changes) for text in (one.typed, one.what)]
@@ -274,14 +315,12 @@ def places(spec: ClusterSpec, changes: int, seed: int | None) -> list[PlannedFau
 
 
 def rehearse(
-    path: Path,
+    script: Script,
     case: Case,
     runs: int | None,
     budget: float | None,
     jobs: int | None,
-    arguments: Sequence[str] = (),
     others: Sequence[Case] = (),
-    data: bytes = b"",
     stopped: Callable[[], bool] | None = None,
 ) -> Tried:
     """``runs`` with a fault, after one without, and after one for each of ``others``; ``budget`` are seconds after
@@ -292,13 +331,13 @@ def rehearse(
     began = time.monotonic()
     until = began + budget if budget else float("inf")
     with stopping() if stopped is None else nullcontext(stopped) as stop:
-        calm = _one(path, arguments, data, case, stop)
+        calm = script.run(case, stop)
         if not stop():
-            _check_changes(path, calm)
+            _check_changes(script.path, calm)
         say(f"calm: {_words(calm)}")
 
         def made(cases: Iterable[Case]) -> list[tuple[Case, Ran | None]]:
-            return [*campaign(partial(_one, path, arguments, data), cases, jobs or os.cpu_count() or 1, stop, until)]
+            return [*campaign(script.run, cases, jobs or os.cpu_count() or 1, stop, until)]
 
         elsewhere = [(one, ran) for one, ran in made([] if calm.faults else others) if ran is not None]
         known = places(case.spec, len(calm.changes), case.seed)
@@ -311,12 +350,6 @@ def rehearse(
         return Tried(calm, hurt, len(known), time.monotonic() - began, stop(), lost, tuple(elsewhere))
 
 
-def _one(
-    path: Path, arguments: Sequence[str], data: bytes, case: Case, stopped: Callable[[], bool] = is_cancelled
-) -> Ran:
-    return run(path, case.spec, case.hits, case.seed, stopped, arguments=arguments, moved=case.moved, data=data)
-
-
 def _words(ran: Ran) -> str:
     if ran.stopped:
         return "interrupted"
@@ -326,7 +359,7 @@ def _words(ran: Ran) -> str:
 
 def once(name: str, case: Case, words: Words, form: str, data: bytes) -> tuple[str, ExitCode]:
     """One run of ``case`` with its story, and the exit code."""
-    ran = _one(Path(name), words.arguments, data, case, never)
+    ran = Script(Path(name), words.arguments, data).run(case, never)
     summary = ran.summary(case)
     code = ExitCode.FAILED if ran.faults else ExitCode.OK
     if form == "json":

@@ -39,7 +39,7 @@ from harness.gate import gate as judge
 from harness.gate.cluster_matrix import IN_USE, PROFILES, USUAL
 from harness.gate.gate import Settings
 from harness.gate.subject import VERBS, Subject, by_name, of_file, ours
-from harness.gate.verdict import FAILED, NOTHING, PASSED, GateResult
+from harness.gate.verdict import FAILED, NOTHING, PASSED, GateResult, joined
 from harness.mutation import scoring
 from harness.mutation.runs import MutantResult
 from harness.rehearsal.verdict import Verdict
@@ -54,6 +54,8 @@ from harness.runbook.plan_export import is_export
 from harness.util.signals import stopping
 
 BUDGET, FOR_MUTANTS = "60s", "90s"
+PLAYS = 0.25
+"""The share of the time and of the runs in which a page is played."""
 CODES = {PASSED: ExitCode.OK, FAILED: ExitCode.FAILED, NOTHING: ExitCode.INCONCLUSIVE}
 
 
@@ -186,8 +188,8 @@ def gate(context: click.Context, /, subjects: tuple[str, ...], **_: object) -> N
     without a fault, in the situations of known failures, with drawn schedules, with every fault at every place, and
     with two, until the time budget is used up. The worst story is run again on real ovsdb-server processes.
 
-    Scripts, playbooks, Makefiles and Python programs are run as they are, with ARGUMENT, in a sandbox (bubblewrap), on
-    clusters that have the nodes which they name. Without a sandbox they are only read.
+    Pages and shell scripts are played as they stand, with ARGUMENT, on clusters that have the nodes which they name.
+    Playbooks, Makefiles and Python programs run in a sandbox (bubblewrap); without one they are only read.
 
     With --mutants, one mistake at a time is put into each, and the gate has to find it (--runs N takes a sample of N
     mutants). Exit code 1 below 95 % of the mutants that are not equivalent.
@@ -253,6 +255,8 @@ class _Given:
     program: Subject | None = None
     why: str = ""
     unread: BadInput | None = None
+    page: tuple[ClusterSpec, str] | None = None
+    """For a page that ovnswap did not write: the cluster and the node that the user asks for."""
 
     def on_its_release(self, settings: Settings) -> Settings:
         """``settings`` with the release of Kube-OVN that the file names, if it names just one."""
@@ -284,18 +288,25 @@ class _Given:
                     return [ran]
                 why = refused[0].words  # it may be for a cluster that is not in order
         found = [self._read(subject, settings) for subject in self.subjects]
-        for one in found:
-            one.only_read = why
-        return found
+        return [replace(one, only_read=why or one.only_read) for one in found]
 
     def _read(self, subject: Subject, settings: Settings) -> GateResult:
-        """A procedure that was read; one that builds databases anew is typed, as the simulation knows no such step."""
+        """A procedure that was read. A page is played, and then its steps go where no play can: to other clusters,
+        known failures, pairs of faults and real servers. No step builds databases anew, so that is only played."""
         if subject.verb == "recover" and not self.why:
             from harness.commands import as_is
 
             data = runbook.only(subject.data, subject.file, subject.verb)
             with suppress(BadInput):
                 return as_is.gated(replace(subject, procedure="script", data=data, ends=0), settings)
+        elif self.page is not None:
+            from harness.commands import as_is
+
+            try:
+                played = as_is.gated_page(subject, *self.page, replace(settings, share=PLAYS))
+            except BadInput as error:
+                return replace(_gate(subject, settings), only_read=error.seen)
+            return joined(played, _gate(subject, replace(settings, share=1 - PLAYS)))
         return _gate(subject, settings)
 
 
@@ -320,8 +331,11 @@ def _given(name: str, asked: GateOptions, home: ClusterSpec | None) -> _Given:
     why = why or programs.to_fill_in(data)
     if unread and why:
         raise unread
-    if not (runs or unread) or why:
+    if why:
         return _Given(subjects, why=why)
+    if not (runs or unread):
+        is_page = subjects[0].file and not is_export(subjects[0].data)
+        return _Given(subjects, page=(_where(asked, home), asked.node) if is_page else None)
     if asked.node and not arguments and re.search(rb"\$\{?1\b", data):
         arguments = (asked.node,)
     program = Subject(name, "run", "script", name, 1, data, base=_where(asked, home), froms=asked.froms)
@@ -346,7 +360,7 @@ def _run_as_is(subjects: Sequence[str], asked: GateOptions) -> ExitCode:
     tried: dict[str, as_is.Tried] = {}
     for name in subjects:
         case = as_is.case_of(Path(name), spec, None, arguments)
-        tried[name] = as_is.rehearse(Path(name), case, asked.runs, budget, asked.jobs, arguments)
+        tried[name] = as_is.rehearse(as_is.Script(Path(name), arguments), case, asked.runs, budget, asked.jobs)
         if tried[name].stopped:
             break
     if asked.form == "json":
@@ -506,7 +520,7 @@ def _gate(subject: Subject, settings: Settings) -> GateResult:
 
 def _compare(found: Sequence[GateResult], old: _Given, settings: Settings) -> None:
     """Each with the base's procedure of the same verb, and a program with the program that it was."""
-    by_verb = {subject.verb: _Given([subject]) for subject in old.subjects}
+    by_verb = {subject.verb: _Given([subject], page=old.page) for subject in old.subjects}
     by_verb |= {"run": old} if old.program is not None else {}
     for one in found:
         if one.subject.verb not in by_verb:

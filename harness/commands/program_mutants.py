@@ -19,7 +19,7 @@ from harness.mutation.runs import EQUIVALENT, LINT, LIVES, RUN, MutantResult
 from harness.mutation.scoring import Score, Tell, counted, sample
 from harness.rehearsal.case import Case
 from harness.runbook.source_file import command_of
-from harness.search.worker_pool import is_cancelled, ordered_map
+from harness.search.worker_pool import ordered_map
 
 NOTHING = {"bash": ":", "sh": ":", "python3": "pass"}
 """What does nothing, by the program that runs the text."""
@@ -58,10 +58,9 @@ def _tried(subject: Subject, case: Case, mutant: tuple[str, bytes]) -> MutantRes
     if more := rules[1] - rules[0]:
         return MutantResult(name, LINT, ", ".join(sorted(more)), 0, case)
     for runs, moved in enumerate((False, True), 1):
-        ran = run(
-            Path(subject.file), case.spec, (), runs - 1 or None, is_cancelled,
-            arguments=subject.arguments, moved=moved, data=data,
-        )  # fmt: skip
+        ran = as_is.Script(Path(subject.file), subject.arguments, data).run(
+            replace(case, seed=runs - 1 or None, moved=moved)
+        )
         if UNREADABLE.search(ran.output):
             return MutantResult(name, EQUIVALENT, "it is no program", runs, case)
         if wrong := ran.faults or (ran.stall or ())[1:]:

@@ -303,7 +303,7 @@ def _run_as_is(context: click.Context, file: str, verb: str | None) -> None:
     say(f"on: {source.words()}; the script reaches nothing else")
     budget = seconds_of(given.time_budget) if given.time_budget else None
     arguments, part = context.meta[ARGUMENTS], runbook.only(Path(file).read_bytes(), file, verb) if verb else b""
-    case = as_is.case_of(Path(file), twin.lab_of(context, source), source.options.seed, arguments)
+    case = as_is.case_of(Path(file), twin.lab_of(context, source), source.options.seed, arguments, verb or "")
     case = replace(case, moved=given.another_leads, hits=tuple(map(PlannedFault.parse, given.hits)))
     if given.is_one_run:
         words = Words(
@@ -311,7 +311,7 @@ def _run_as_is(context: click.Context, file: str, verb: str | None) -> None:
         )
         text, code = as_is.once(file, case, words, form, part)
     else:
-        tried = as_is.rehearse(Path(file), case, given.runs, budget, given.jobs, arguments, data=part)
+        tried = as_is.rehearse(as_is.Script(Path(file), arguments, part), case, given.runs, budget, given.jobs)
         text = data.dump(as_is.data(file, tried)) if form == "json" else "\n".join(as_is.lines(file, tried))
         code = enough(tried.code, tried.extent, given.at_least)
     write(text, path)

@@ -40,7 +40,8 @@ Tell = Callable[[str, int, int], None]
 class Settings:
     """Options of the gate. ``budget``: seconds for all stages (None: try everything); ``runs``: at most so many.
     ``replays``: how many stories are run on real servers afterwards, in addition to the budget. ``corpus``: the known
-    failures whose situations are tried. ``stopped``: asked whether to stop."""
+    failures whose situations are tried. ``stopped``: asked whether to stop. ``share``: the part of ``budget`` and
+    ``runs`` that may be used."""
 
     budget: float | None = 60.0
     runs: int | None = None
@@ -52,10 +53,11 @@ class Settings:
     strict: bool = False
     clock: Callable[[], float] = time.monotonic
     stopped: Callable[[], bool] = lambda: False
+    share: float = 1.0
 
     def over(self, began: float, share: float = 1.0) -> bool:
         """Whether somebody has stopped it, or so much of the budget is used up since ``began``."""
-        return self.stopped() or (self.budget is not None and self.clock() - began >= self.budget * share)
+        return self.stopped() or (self.budget is not None and self.clock() - began >= self.budget * self.share * share)
 
 
 def gate(subject: Subject, settings: Settings = Settings(), tell: Tell = lambda stage, runs, bad: None) -> GateResult:
@@ -151,7 +153,7 @@ class _Run:
             share += stage.share
             self._whole[stage.name] = True
             for number, tried in enumerate(stage.cases()):
-                enough = runs is not None and handed >= runs * share
+                enough = runs is not None and handed >= runs * self._settings.share * share
                 if number and (enough or self._settings.over(self._began, share)):
                     self._whole[stage.name] = False
                     break

@@ -35,11 +35,12 @@ class Effects:
         view, files = self._before.pop(asked.number)
         waited = [steps.AwaitNotReady(pod.node or "") for pod in view.pods_of(CENTRAL) if not pod.ready]
         gone = [steps.RemoveFile(node, view.directory, file) for node, file in sorted(files - self._files())]
-        found = (*waited, *_kicks(asked, view), *_changed(view, self._cluster.view()), *gone)
+        found = (*waited, *kicks(asked, view), *_changed(view, self._cluster.view()), *gone)
         self.made += [(asked.number, step) for step in found]
 
 
-def _kicks(asked: Asked, view: ClusterView) -> Iterator[Step]:
+def kicks(asked: Asked, view: ClusterView) -> Iterator[steps.Kick]:
+    """The servers of ``view`` that a command kicks."""
     for schema, named in _KICK.findall(asked.what):
         for database in (one for one in DATABASES if one.schema == schema):
             servers = (one for _, status in view.statuses(database) for one in status.servers)

@@ -148,16 +148,19 @@ def script_of_page(content: str, name: str, node: str, members: Sequence[str]) -
     return "\n".join(line for _, line in found) + "\n", [number for number, _ in found]
 
 
-def home_of(path: Path, spec: ClusterSpec, arguments: Sequence[str] = (), typed: Sequence[str] = ()) -> ClusterSpec:
+def home_of(
+    path: Path, spec: ClusterSpec, arguments: Sequence[str] = (), typed: Sequence[str] = (), verb: str = ""
+) -> ClusterSpec:
     """The cluster that the program or page ``path`` is written for, with its names, addresses and ids; ``spec`` for one
     that names none, and where it is somebody's cluster already. ``arguments`` may name them, too, and what the program
-    has ``typed`` in earlier runs."""
+    has ``typed`` in earlier runs. ``verb``: the one procedure of a page that is typed."""
     if spec.nodes:
         return spec
     content, homes = read(path), list[runbook.WrittenFor]()
     command = command_of(path, content)
     if not command:
         text, homes = content, runbook.written_for(content.encode(), path.name)
+        homes = [one for one in homes if one.verb == verb] or homes
     else:
         content = script_in(content, path.name) or content
         others = called(path, content)[1]

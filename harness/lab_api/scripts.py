@@ -31,7 +31,7 @@ from harness.executors.sim.executor import SimulatedExecutor
 from harness.gate.verdict import LONGEST_STALL, Refused
 from harness.lab_api import sandbox
 from harness.lab_api.driven import DrivenTimes
-from harness.lab_api.effects import Effects
+from harness.lab_api.effects import Effects, kicks
 from harness.lab_api.folders import KUBECONFIG
 from harness.lab_api.practice import Judged, Practice, prepare
 from harness.lab_api.program import Program
@@ -123,11 +123,13 @@ class Ran:
             margins = self.judged.recording.margins.values()
             before = any(one.servers in NO_MAJORITY and one.at <= self.misled for of in margins for one in of)
             return tuple(found) if before else ()
-        half_way = self.leaderless if self.hurt and self.code else ()  # a recovery that its author can go on with
-        awaited = [f"{database} has no leader" for database in half_way]
+        awaited = list[str]()
+        if self.hurt and self.code:  # it has stopped within a recovery or between two kicks, where its author can go on
+            awaited += [f"{database} has no leader" for database in self.leaderless]
+            awaited += [f" {kick.address} does not answer" for one in self.changes for kick in kicks(one, self.first)]
         # P6 asks that the old server at an address is kicked first: a cluster that is built anew never had it.
         broken = [one for one in end.violations if not (self.leaderless and one.startswith("P6: "))]
-        left = [*broken, *(one for one in end.problems if one not in awaited)]
+        left = [*broken, *(one for one in end.problems if not one.endswith(tuple(awaited)))]
         endless = self.code is None and bool(found or left or not self.hurt)  # waiting for a lost node does no harm
         unfinished = not self.hurt and all(one.startswith("P9: ") for one in left)  # its later steps would end that
         ends = ["the script does not end"] * endless
@@ -273,7 +275,7 @@ def run(
             except Unknown as unknown:
                 why = f"line {player.line}: {unknown}"
                 player.containers.note(str(unknown))
-            if not why or ((hits or seed) and unavailable()):
+            if not why or ((hits or seed) and (way == PLAYED or unavailable())):
                 output = player.printed.decode(errors="replace")
                 return watched.result(own, books, 127 if why else code, output, player.containers.unknown)
     if way == PLAYED:

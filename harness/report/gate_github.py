@@ -30,8 +30,6 @@ def annotated(all_found: Sequence[GateResult]) -> Iterator[str]:
     """``::error file=...,line=...,title=...::message`` for the gravest story of each procedure and for each finding:
     GitHub shows ten of a step."""
     for found in all_found:
-        if found.only_read:
-            yield _annotation("notice", found, found.subject.line, "read, not run", not_run(found))
         for story in found.stories[:1]:
             happened = [line.strip() for line in story_lines(story.shortest)][:-1]
             first = next((at for at, line in enumerate(happened) if BAD_SIGN.search(line)), len(happened) - 1)
@@ -43,6 +41,8 @@ def annotated(all_found: Sequence[GateResult]) -> Iterator[str]:
         if (found.worse or found.slow) and not found.stories:
             title = f"worse than {found.base}" if found.worse else "writes stop"
             yield _annotation("error", found, found.subject.line, title, "\n".join(found.worse or [found.slow]))
+        if found.only_read:
+            yield _annotation("notice", found, found.subject.line, "read, not run", not_run(found))
     for found in all_found:
         failing = set(found.errors)
         for one in found.findings:

@@ -26,7 +26,8 @@ def gate_page(all_found: Sequence[GateResult]) -> Page:
         if found.partial:
             notes.append(f"{label}Not everything was tried: {found.partial}")
         for story in found.stories[:TOLD]:
-            case, own = story.shortest.case, story.recording if found.subject.procedure == "script" else None
+            case = story.shortest.case
+            own = story.recording if case.wanted.procedure == "script" else None
             shown = [Shown(own or single_run.recorded(case)[1], str(story.shape), replay_line(found, case))]
             if story.recording is not None and own is None:
                 shown.append(Shown(story.recording, "real servers"))

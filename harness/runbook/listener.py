@@ -101,7 +101,7 @@ class Listener(Player):
     def missing(self, shell: Shell, name: str) -> str:
         return KNOWN.get(name) or self.placeholder(name)
 
-    async def look_again(self, call: console.Call, program: Program | None) -> None:
+    async def look_again(self, call: console.Call, program: Program | None, code: int) -> None:
         """Nobody does: the steps of a page say that."""
 
     async def type(self, part: Typed | Heading) -> None:

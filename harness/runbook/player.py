@@ -1,7 +1,7 @@
 """Plays a page or a script at the operator's prompt of a simulated cluster.
 
-It adds what a person does: fills in placeholders, goes to the machine that the page names, and looks at a status until
-the server that was kicked is gone.
+It adds what a person does: fills in placeholders, goes to the machine that the page names, looks at a status until the
+server that was kicked is gone, and after a fault stops at a command that fails.
 """
 
 from __future__ import annotations
@@ -49,7 +49,9 @@ class Player(Prompt):
         self.streams = Streams(self._print, self._print, self.terminal)
         self.places: list[tuple[str, bool]] = [("", False)]
         """The machines that the page names, then each machine or pod (True) on which a shell was opened."""
-        self._kicked, self._alone = "", False
+        self._kicked, self._alone, self._faults = "", False, len(self.cluster.fired())
+        self._gave_up = 0
+        """The exit code of the command at which the person has stopped."""
         self.shell.name, self.line = self.file, 1
 
     def _print(self, said: bytes) -> None:
@@ -57,14 +59,14 @@ class Player(Prompt):
         del self.printed[:-LARGEST]
 
     def play(self, parts: Sequence[Typed | Heading], arguments: Sequence[str] = ()) -> int:
-        """The exit code. A page has none: a last look that finds nothing is no error."""
+        """The exit code. A page has none unless the person has stopped: a last look that finds nothing is no error."""
         self.shell.parameters = [*arguments]
         return finish(self.shell.whole(self._all(parts), self.streams))
 
     async def _all(self, parts: Sequence[Typed | Heading]) -> int:
         for part in parts:
             await self.type(part)
-        return 0 if self.page else self.shell.last
+        return self._gave_up if self.page else self.shell.last
 
     async def type(self, part: Typed | Heading) -> None:
         if isinstance(part, Heading):
@@ -140,6 +142,8 @@ class Player(Prompt):
     # -- commands --
 
     async def call(self, call: Call, program: Program | None) -> int:
+        if self._gave_up:
+            raise Ended(self._gave_up)  # also where only a subshell has ended
         words = [call.name, *call.words]
         words = bare(words) if program is None else words
         if self.page and words[:1] == ["kubectl"] and {"get", "logs"} & {*words} and "--" not in words:
@@ -164,22 +168,25 @@ class Player(Prompt):
             code = await super().call(call, program)
         if self.page and code and self.printed.endswith(b"No route to host\n"):
             raise Ended(code)  # nobody types on if the machine that has the files does not answer
-        if call.name == "kubectl" and self.page and not self._alone:
-            await self.look_again(call, program)
+        if call.name in (*self.clients, *ON_NODES) and self.page and not self._alone:
+            await self.look_again(call, program, code)
         return code
 
-    async def look_again(self, call: Call, program: Program | None) -> None:
-        """After a kick, a person looks at the status until the server is gone."""
-        if re.search(r"\bkick ", " ".join(call.words)):
+    async def look_again(self, call: Call, program: Program | None, code: int) -> None:
+        """After a kick, a person looks at the status until the server is gone. After a fault, the person stops if the
+        server stays, or at a command that fails, unless the page says what follows then."""
+        text = " ".join(call.words) * (call.name == "kubectl")
+        if re.search(r"\bkick ", text):
             self._kicked = call.words[-1]
-        for turn in range(
-            60 if self._kicked and re.search(r"[ns]b status|cluster/status", " ".join(call.words)) else 0
-        ):
+        for turn in range(60 if self._kicked and re.search(r"[ns]b status|cluster/status", text) else 0):
             said = bytearray()
             await self.times.sleep(5 * bool(turn))
-            await super().call(replace(call, streams=Streams(said.extend, said.extend, Input())), program)
+            code = await super().call(replace(call, streams=Streams(said.extend, said.extend, Input())), program)
             if self._kicked.encode() not in said:
                 break
+            code = 1
+        if code and not call.shell.tested and len(self.cluster.fired()) > self._faults:
+            self._gave_up = code
 
     def _filled(self, words: list[str]) -> list[str]:
         """With values for placeholders, and with the lab's pods for those that the file names."""
