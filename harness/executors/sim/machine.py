@@ -231,7 +231,10 @@ class Machine(BaseMachine):
         return Reply(0, "")
 
     def create_from_converted(self, database: Database) -> str:
-        """The start script makes a new cluster of a standalone file."""
+        """The start script makes a new cluster of a standalone file. With a full disk the file stays, as no backup of
+        it can be made first (Open vSwitch, utilities/ovs-lib.in: create_cluster)."""
+        if self.full:
+            return self._no_room(database)
         return self.create(database, database_files.rows([self.converted.pop(database)]))
 
     def copies(self) -> Iterator[DatabaseCopy]:
