@@ -32,6 +32,9 @@ from harness.tape import Tape
 LOOK = 2.0
 """Cluster seconds between two looks at the cluster."""
 
+WRITES = 5.0
+"""Cluster seconds in which the client writes the rows that a recovery has to keep."""
+
 ROLLS = 300.0
 """Cluster seconds in which rollouts may come to their end after somebody has left."""
 
@@ -103,6 +106,11 @@ class Practice:
         that these have stopped, and nobody reports what is typed."""
         for database in DATABASES:
             self._watched.monitor.act(Act(view.at, OPERATOR, "found_cluster", (database,), view))
+
+    def stop_writes(self) -> None:
+        """Let the client write some rows, and then no more, as in a cluster that has lost its majority."""
+        self._cluster.sleep(WRITES)
+        self._client.stop()
 
     # -- what goes wrong --------------------------------------------------------------------------------------------
 

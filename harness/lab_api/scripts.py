@@ -265,6 +265,8 @@ def run(
             beside = {name: at_home(text, own.shown) for name, text in own.texts.items() if name}
             player = Player(changes, path.name, own.page or own.texts[""], beside, own.here, page=bool(own.page))
             books, watched, code, why = Practice(cluster, times), _Watched(changes, hits, last, stopped), None, ""
+            if program.anew:
+                books.stop_writes()
             times.until, times.stopped = watched.longest, watched.is_over
             try:
                 code = player.play(parts, arguments)
@@ -285,6 +287,8 @@ def run(
     if shutil.which(name := program.command[0]) is None:
         raise BadInput(f"{path} needs {name}, which is not here", todo=INSTALL.get(name, "install it"))
     with stage(spec, seed, moved=moved) as lab:
+        if program.anew:
+            lab.server.do(lab.books.stop_writes)
         watched = _Watched(lab.server, hits, last, stopped, lab.boxes)
         code = _follow(lab, program, watched.is_over)
         ran: Ran = lab.server.do(partial(watched.result, program, lab.books, code, lab.printed(), lab.server.unknown))

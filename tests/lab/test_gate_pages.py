@@ -5,6 +5,7 @@ import shlex
 
 import pytest
 from support_cli import ROOT, ovnswap
+from test_gate_programs import RECOVERY
 from test_runbook import seed
 
 from harness.cluster.spec import TODAY, ClusterSpec
@@ -65,3 +66,23 @@ def test_a_page_that_hides_its_failures_does_harm_with_a_fault(tmp_path):
     hidden = (f"{line} || true" if line.startswith(("kubectl", "POD=")) else line for line in lines)
     (page := tmp_path / "page.md").write_text("\n".join(hidden))
     assert hurt("6:before:node-loss@sh-m2", page).harm
+
+
+@pytest.fixture
+def recovery(tmp_path):
+    (page := tmp_path / "lost.md").write_text(RECOVERY)
+    return page
+
+
+def test_a_full_disk_does_not_cost_the_copy_that_a_recovery_has_put_in_place(recovery):
+    fault = PlannedFault.parse("2:after:disk-full@kube-ovn-control-plane")
+    assert scripts.run(recovery, ClusterSpec(), [fault], way=scripts.PLAYED).faults == ()
+
+
+def test_nobody_writes_to_the_cluster_that_a_recovery_is_for(recovery):
+    """Else the copy of a follower may lack the last write."""
+    ran = scripts.run(recovery, ClusterSpec(), seed=1, moved=True, way=scripts.PLAYED)
+    writes = ran.judged.history.writes
+    assert ran.faults == ()
+    assert writes
+    assert max(one.invoked for one in writes) < ran.changes[0].at - 10
