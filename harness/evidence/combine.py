@@ -294,7 +294,7 @@ def _reports(
     """What holds of each server. ``hosts``: how many nodes run ovn-central; None if one server's status is enough."""
     reports = members.reports(found.answers, place)
     if hosts is not None:
-        _both_databases(found, reports, hosts, namespace)
+        _both_databases(found, reports, hosts, namespace, all(node.ready for node in everyone))
     reports = members.with_storage(reports, found.storage, found.answers, place)
     reports = _without_replaced(reports, listed, everyone)
     if listed:
@@ -302,14 +302,15 @@ def _reports(
     return reports
 
 
-def _both_databases(found: Gathered, reports: Sequence[Report], hosts: int, namespace: str) -> None:
+def _both_databases(found: Gathered, reports: Sequence[Report], hosts: int, namespace: str, all_up: bool) -> None:
     """Raises :class:`BadInput` if of a database nothing is known. That no server has a status to give is known only if
     as many were asked as there are ``hosts``."""
-    for database in DATABASES:
-        own = [report for report in reports if report.database is database]
-        if any(report.status is not None for report in own) or len(own) >= hosts:
-            continue
-        todo = f"add what this prints: kubectl ko {database} status"
+    told = {database: [report for report in reports if report.database is database] for database in DATABASES}
+    missing = [db for db, own in told.items() if len(own) < hosts and all(report.status is None for report in own)]
+    for database in missing:
+        # kubectl ko asks the pod with the leader's label, which a dead node keeps
+        asked = (f"kubectl ko {db} status" if all_up else every_status(db, namespace) for db in missing)
+        todo = f"add what this prints: {'; '.join(asked)}"
         error = next((one for one in found.answers if one.database is database), None)
         if error is not None or found.errors:
             todo = f"ask the others too: {every_status(database, namespace)}"
