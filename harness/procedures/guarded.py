@@ -206,8 +206,11 @@ def _reason(view: ClusterView, old: Node | None, new: Node | None, best: Found) 
     voters = max(best.change.after.bit_count(), 1) + 1  # the removal of the only member is refused
     spare, without = margin(voters, voters), margin(voters - 1, voters - 1)
     tolerated = f"{voters} servers tolerate {spare} failure{'s' * (spare != 1)}"
-    if [verb for verb in best.verbs if verb in (Verb.KICK_SB, Verb.ROLL)][-1:] != [Verb.ROLL]:
-        first = f"{'add' if new else 'addresses'} first, kick when {old.name}'s pod is gone"
+    turns = [step.command for step in best.order.steps if step.command.verb in (Verb.KICK_SB, Verb.ROLL)]
+    others = [verb for verb, node in turns if verb is Verb.KICK_SB or best.change.after >> node & 1]
+    if others[-1:] != [Verb.ROLL]:
+        when = "the others have restarted" if turns and turns[-1].verb is Verb.ROLL else f"{old.name}'s pod is gone"
+        first = f"{'add' if new else 'addresses'} first, kick when {when}"
         why = f", as {tolerated} and {voters - 1} would tolerate {without}" if without < spare else ""
         return f"{first}: every restart happens while all voters exist{why}"
     first = f"add first, and kick {old.name} before the others restart" if new else "kick first"

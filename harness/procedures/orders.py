@@ -41,10 +41,12 @@ class Command(NamedTuple):
 
 class Cost(NamedTuple):
     """What an order costs, the worst first: seconds without a majority, seconds in which one more failure would cost
-    it, restarted pods, commands."""
+    it, kicks of a removal that come before a restart (one order for all sizes is easier to approve), restarted pods,
+    commands."""
 
     without: int = 0
     exposed: int = 0
+    early: int = 0
     restarts: int = 0
     commands: int = 0
 
@@ -191,13 +193,15 @@ class Change:
 
     def _kicks(self, state: State) -> Iterator[Step]:
         """A server that lives is asked to hand over first, which is one more command."""
-        live = self.live(state)
+        live, removes = self.live(state), self.steered and not self.after & ~self.first.nb & ~self.first.sb
+        early = removes and any(self.after >> node & 1 and state.pods[node] != self.after for node in self.nodes)
         for verb, name, members in ((Verb.KICK_NB, "nb", state.nb), (Verb.KICK_SB, "sb", state.sb)):
             for node in self.nodes:
                 left = members & ~(1 << node)
                 if _spare(live, members) >= 0 and left and 1 << node & members & ~self.after:
                     kicked = self._typed(Command(verb, node), state, 0, **{name: left})
-                    more = self._while(kicked.state, KICK).plus(Cost(commands=live >> node & 1))
+                    lives = live >> node & 1
+                    more = self._while(kicked.state, KICK).plus(Cost(early=early * lives, commands=lives))
                     yield kicked._replace(cost=kicked.cost.plus(more))
 
     def _labels(self, state: State) -> Iterator[Step]:

@@ -60,10 +60,12 @@ def test_the_only_member_stays_in_node_ips_until_the_newcomer_votes() -> None:
     assert lists == [0b11, 0b10]
 
 
-def test_of_four_members_the_leaver_is_kicked_before_anybody_restarts() -> None:
-    """Four tolerate no more than three, so that each restart beside the fourth is one too many."""
-    verbs = [command.verb for command in commands(change(4, "remove"))]
-    assert verbs.index(Verb.KICK_SB) < verbs.index(Verb.ROLL)
+@pytest.mark.parametrize("members", [3, 4, 5, 6, 7])
+def test_a_removal_has_one_order_for_all_sizes(members: int) -> None:
+    """The leaver's own pod goes when that costs least."""
+    verbs = [one.verb for one in commands(change(members, "remove")) if one != Command(Verb.ROLL, members - 1)]
+    before, after = (Verb.HOLD, Verb.KEEP, Verb.UNLABEL, Verb.LIST), (Verb.KICK_NB, Verb.KICK_SB, Verb.SCALE)
+    assert verbs == [*before, *[Verb.ROLL] * (members - 1), *after, Verb.RELEASE]
 
 
 def test_what_somebody_has_taken_out_of_node_ips_comes_back_before_it_leaves() -> None:
@@ -128,13 +130,12 @@ class KicksLast(Change):
     [
         (KicksFirst, 3, "remove", True, (60, 6, 2), (0, 96, 3)),
         (KicksFirst, 5, "remove", True, (0, 120, 4), (0, 0, 5)),
-        (KicksLast, 4, "remove", True, (0, 90, 4), (0, 90, 3)),
         (KicksLast, 3, "replace", True, (0, 62, 3), (0, 62, 2)),
         (KicksLast, 4, "remove", False, (0, 180, 7), (0, 90, 3)),
         (KicksLast, 3, "replace", False, (0, 122, 5), (0, 62, 2)),
     ],
 )
-def test_no_one_order_is_best_for_all_sizes(forced, members, verb, steered, its, ours) -> None:
+def test_what_the_other_order_would_cost(forced, members, verb, steered, its, ours) -> None:
     usual = change(members, verb)
-    found = [best(kind(usual.first, usual.after, steered=steered, careful=True)).cost[:3] for kind in (forced, Change)]
-    assert found == [its, ours]
+    found = [best(kind(usual.first, usual.after, steered=steered, careful=True)).cost for kind in (forced, Change)]
+    assert [(one.without, one.exposed, one.restarts) for one in found] == [its, ours]
