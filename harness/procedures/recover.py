@@ -71,7 +71,8 @@ class Loss:
 
 def recover(view: ClusterView, gone: tuple[str, ...], copy: str, look: Look) -> Plan:
     """``gone`` are the nodes or addresses that the operator calls lost for good, ``copy`` is the node whose copy is to
-    be taken, "" for the best one; ``NODE/FILE`` names a file that was set aside there.
+    be taken, "" for the best one; ``NODE/FILE`` names a file that was set aside there, or a database's own file:
+    then the copies of the other database stay as they are.
 
     Raises :class:`NothingToDo` if both databases have a leader and all members, :class:`BadInput` if there is no copy,
     or a name does not fit.
@@ -82,9 +83,12 @@ def recover(view: ClusterView, gone: tuple[str, ...], copy: str, look: Look) -> 
     if file and lookup.node(view, copy) and (seen := look(whole)) is not None:
         files[copy] = seen
     copies = all_copies(view, files)
-    if file and (plan := _from_file(view, whole, copies, asked)):
+    alone = next((database for database in DATABASES if database.file == file), None)
+    if alone is not None and view.leader(alone) is not None:
+        raise NothingToDo(f"{alone} has a leader: its majority is not lost", todo="ovnswap status")
+    if file and not alone and (plan := _from_file(view, whole, copies, asked)):
         return plan
-    further = {database: held for database in DATABASES if (held := ahead(view, database, copies))}
+    further = {database: held for database in DATABASES if not alone and (held := ahead(view, database, copies))}
     if further and not copy:
         raise _which_counts(view, further)
     named, read = view.node(copy), {one.database for one in copies if one.node == copy}
@@ -122,9 +126,16 @@ def recover(view: ClusterView, gone: tuple[str, ...], copy: str, look: Look) -> 
         found = lost = [replace(loss, is_lost=True) for loss in found]  # none of that node's servers can run again
     if _is_stopped(view):  # what was stopped is started again, whether it is lost or not
         lost = found
+    if alone and any(loss.is_lost and loss.database is not alone for loss in lost):
+        raise BadInput(f"{file} is a copy of {alone}, and the other database is lost, too", todo="ovnswap status")
+    unread = [loss.database for loss in lost if copy and loss.on(copy) is None]
+    if unread and named and named.ready and (copy not in files or files[copy].names is None):
+        raise not_seen(view, unread, [copy], asked)
     chosen = _chosen(view, lost, copy, asked)
     away = _away(view, [loss for loss in lost if loss.is_lost], gone, files)
-    return _plan(view, lost, chosen, tuple(gone), away, asked, copies)
+    plan = _plan(view, lost, chosen, tuple(gone), away, asked, copies)
+    only = Check("LAST-COPY", WARN, f"{alone} gets the rows of {whole}", "no other copy is given up", evidence=(whole,))
+    return replace(plan, checks=(only, *plan.checks)) if alone else plan
 
 
 def _from_file(view: ClusterView, name: str, copies: tuple[DatabaseCopy, ...], asked: str) -> Plan | None:
@@ -247,6 +258,8 @@ def _chosen(view: ClusterView, lost: list[Loss], copy: str, asked: str) -> Node:
         node = lookup.node(view, copy)
         if without := [loss for loss in lost if loss.on(node.name) is None]:
             names, other = " and ".join(str(loss.database) for loss in without), f"--copy {without[0].best.node}"
+            # With its file's name, as the node's name alone would give up the copy of the other database.
+            other += f"/{without[0].database.file}" * (len(without) < len(lost))
             first = f"{names} first: ovnswap plan {asked.replace(f'--copy {word(copy)}', other)}"
             raise BadInput(f"{copy} has no copy of {names}", todo=other if len(without) == len(lost) else first)
         return node
