@@ -12,6 +12,9 @@ from typing import Any
 RUNNING, DONE, STOPPED, CONTINUED = "running", "done", "stopped", "continued"
 """What became of a run. ``stopped``: before its end. ``continued``: a later run has taken over what it left."""
 
+LEASE, ANNOTATION = "ovnswap", "ovnswap/runs"
+"""Where a cluster keeps the records."""
+
 KEPT = 10
 """Runs that a cluster remembers: an object's annotations may have 256 KiB in all."""
 

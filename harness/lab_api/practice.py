@@ -8,7 +8,7 @@ from contextlib import suppress
 from dataclasses import dataclass, replace
 from typing import Any
 
-from harness.cluster import CENTRAL, DATABASES, ClusterView, Workload, health
+from harness.cluster import CENTRAL, DATABASES, ClusterView, Workload, health, run_record
 from harness.cluster.client_history import History
 from harness.cluster.faults import Fault, FaultKind, FaultPlan, TimedFault
 from harness.cluster.recording import Kind, Recording
@@ -22,12 +22,13 @@ from harness.lab_api.infrastructure import Infrastructure
 from harness.procedures.plan import Plan
 from harness.report.judging import judge, settle
 from harness.report.outcome import EndLooks
-from harness.report.overview import overview
+from harness.report.overview import Change, overview
 from harness.report.text import status_lines
 from harness.report.wording import margins
 from harness.runner.recorder import Recorder
 from harness.runner.session import JudgedSession
 from harness.tape import Tape
+from harness.util.shell import clean
 
 LOOK = 2.0
 """Cluster seconds between two looks at the cluster."""
@@ -145,7 +146,13 @@ class Practice:
         history = self._client.history()
         last = {db: ([history.started, *history.answers(db)])[-1] for db in DATABASES}
         writes = ", ".join(f"{db} {history.stopped - at:.0f} s ago" for db, at in last.items())
-        lines = status_lines(overview(view, {node.name: self._cluster.files(node.name) for node in view.nodes}))
+        lease = self._cluster.kube.store.find("Lease", view.namespace, run_record.LEASE)
+        notes = (lease["metadata"].get("annotations") or {}) if lease is not None else {}
+        record, change = run_record.unfinished(run_record.load(notes.get(run_record.ANNOTATION, ""))), None
+        if record is not None and record.state == run_record.RUNNING:
+            seen = clean(f"{record.words}, by {record.who}" + f", at step {record.step}" * bool(record.step))
+            change = Change(seen, "wait for it; if nobody is at it any more: ovnswap status", live=True)
+        lines = status_lines(overview(view, {node.name: self._cluster.files(node.name) for node in view.nodes}, change))
         more = f"servers of nb/sb that could still fail: {margins(self._margins)}"
         return {"lines": [*lines, f"client:  last write acknowledged: {writes}; {more}"]}
 

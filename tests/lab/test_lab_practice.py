@@ -12,6 +12,7 @@ from support_cli import complaint, ovnswap, process
 from support_lab import Lab
 
 from harness import executors
+from harness.cluster import run_record
 from harness.cluster.spec import ClusterSpec
 from harness.console.times import Times
 from harness.errors import BadInput, ExitCode
@@ -129,6 +130,15 @@ def test_a_lab_can_be_seen_and_hurt_from_elsewhere(lab: Lab) -> None:
     assert remote.ask(folder, "fault", {"fault": "pause", "nodes": ["kube-ovn-control-plane"]}) == {"changed": True}
     with pytest.raises(BadInput, match="there is no fault"):
         remote.ask(folder, "fault", {"fault": "x"})
+
+
+def test_a_lab_tells_of_the_run_that_its_cluster_has_on_record(lab: Lab) -> None:
+    runs = run_record.dump([run_record.RunRecord("1", "remove", "m2", who="ann", step="27/31 OVN_DB_IPS of ovs-ovn")])
+    about = {"name": "ovnswap", "namespace": "kube-system", "annotations": {"ovnswap/runs": runs}}
+    lease = {"apiVersion": "coordination.k8s.io/v1", "kind": "Lease", "metadata": about, "spec": {}}
+    lab.server.do(lambda: lab.cluster.kube.store.put(lease))
+    first, *_ = lab.server.do(lambda: Practice(lab.cluster, lab.server.times).status())["lines"]
+    assert "remove m2, by ann, at step 27/31" in first
 
 
 def test_without_a_lab_there_is_nothing_to_see(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

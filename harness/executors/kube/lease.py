@@ -28,7 +28,7 @@ from harness.errors import BadInput, Locked, StepFailed
 from harness.executors.door import Object
 from harness.executors.kube.api import FIELD_MANAGER, PAUSE, Api, Failure
 
-NAME = "ovnswap"
+NAME = run_record.LEASE
 TTL = 60
 """Seconds for which a Lease is valid after its last renewal."""
 
@@ -36,7 +36,7 @@ RENEW = 15.0
 """Seconds between two renewals."""
 
 _PREFIX = "ovnswap/"
-_RUNS = _PREFIX + "runs"
+_RUNS = run_record.ANNOTATION
 _STOP = _PREFIX + "stop"
 
 
