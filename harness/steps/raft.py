@@ -113,12 +113,11 @@ class Remove(Removal, Goal):
         return lines.in_pod(view, pod, kick), f"{status}  # and on every other member: no {clean(self.address)}"
 
     def _ignored(self, view: ClusterView) -> set[str]:
-        """Hosts whose servers may be in any state: the leaver's, and silent ones while only one database still has the
-        leaver. Its pod fails the health check then, so that its other server stops, too: waiting could cost the
-        majority."""
+        """Hosts whose servers may be in any state: the leaver's, and silent or cut-off ones while only one database
+        still has the leaver. Its pod fails the health check then, so that its other server stops, too: waiting could
+        cost the majority."""
         has = [self.address in health.member_hosts(view, database) for database in DATABASES]
-        answer = {host_of(status.address) for _, status in view.statuses(self.database)}
-        silent = {*health.member_hosts(view, self.database)} - answer
+        silent = {*health.member_hosts(view, self.database)} - health.live_hosts(view, self.database)
         return {self.address} | (silent if has.count(True) == 1 else set())
 
     def blocked(self, view: ClusterView) -> Problem | None:

@@ -6,6 +6,7 @@ from __future__ import annotations
 
 import math
 from contextlib import closing, suppress
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -25,7 +26,7 @@ from harness.procedures.wanted import Wanted, make
 from harness.procedures.ways_out import diagnose
 from harness.runner import Progress, run
 from harness.runner.session import JudgedSession
-from harness.steps import ResumeRollout, RollNextPod, Scale
+from harness.steps import Remove, ResumeRollout, RollNextPod, Scale
 
 NODES = [f"kube-ovn-control-plane{number}" for number in ("", 2, 3, 4)]
 
@@ -262,3 +263,18 @@ def test_a_listed_pod_that_is_gone_before_its_turn_stops_no_restart_of_all(
     monkeypatch.setattr(real.objects, "list", lambda *words: [gone, *listed(*words)])
     assert len(real.delete_pods("ovs")) == 1 + len(NODES)
     assert not [pod for pod in lab.view().pods_of("ovs") if pod.active and pod.ready]
+
+
+def test_a_member_that_is_cut_off_between_two_kicks_does_not_keep_the_second_from_being_asked(
+    lab: SimulatedExecutor, real: KubernetesExecutor
+) -> None:
+    """The leaver's pod fails its health check without nb, and then sb would have two of four servers."""
+    run(real, planned(real, "add", NODES[3]))
+    leaver = lab.view().node(NODES[2]).address
+    plan = replace(planned(real, "remove", NODES[2]), steps=(Remove(Database.NB, leaver),))
+    run(real, plan)
+    lab.inject(Fault(FaultKind.PARTITION, (NODES[3],)))
+    lab.sleep(20.0)
+    assert "disconnected" in real.view().report(Database.SB, NODES[3]).status.status
+    done = run(real, replace(plan, steps=(Remove(Database.SB, leaver),)))
+    assert done.ended - done.started < 10.0
