@@ -6,6 +6,7 @@ the pause come late) and the ReplicaSet's own ranking (the leaver's pod goes las
 
 from __future__ import annotations
 
+from contextlib import suppress
 from dataclasses import dataclass, replace
 from enum import Enum
 from typing import ClassVar
@@ -15,7 +16,7 @@ from harness.cluster.addresses import join_list, split_list
 from harness.cluster.forecast import Forecast, Impact
 from harness.cluster.placement import is_reserved
 from harness.errors import OvnswapError, StepFailed
-from harness.executor import Executor
+from harness.executor import Executor, WaitTimeout
 from harness.steps import lines
 from harness.steps.base import Phase, Problem, Step, Touched, later
 from harness.steps.foreseen import pod_on, with_central
@@ -243,6 +244,13 @@ def _next_victim(view: ClusterView) -> Pod | None:
     return rollout_order.next_victim(view, central) if (central := view.workload(CENTRAL)) is not None else None
 
 
+def _braked_for(view: ClusterView) -> float:
+    """Seconds for which minReadySeconds keeps the rollout from its next pod; no more, whatever a node's clock says."""
+    brake = central.min_ready_seconds if (central := view.workload(CENTRAL)) is not None and central.paused else 0
+    new = (pod for pod in view.pods_of(CENTRAL) if central is not None and rollout_order.is_updated(pod, central))
+    return brake - max(0.0, min((view.at - pod.ready_since for pod in new if pod.ready_since), default=brake))
+
+
 @dataclass(frozen=True)
 class RollNextPod(Step):
     """Let the paused rollout replace exactly one pod, and hold it again until raft is whole.
@@ -410,6 +418,11 @@ class RollNextPod(Step):
         )
 
     def act(self, executor: Executor, view: ClusterView) -> None:
+        if self.stage(view) is Stage.OUTDATED and (left := _braked_for(view)) > 0:
+            with suppress(WaitTimeout):  # while it is held: once let go, it takes its pod whoever is lost meanwhile
+                executor.wait(lambda: self.tend(executor, executor.view()), left, "minReadySeconds to pass")
+            executor.wait(lambda: self.blocked(executor.view()) is None, SETTLE, "all other servers to be in order")
+            view = executor.view()
         if (stage := self.stage(view)) in ROLLED:
             executor.pause(CENTRAL)  # whatever an old look shows
             return

@@ -278,3 +278,19 @@ def test_a_member_that_is_cut_off_between_two_kicks_does_not_keep_the_second_fro
     assert "disconnected" in real.view().report(Database.SB, NODES[3]).status.status
     done = run(real, replace(plan, steps=(Remove(Database.SB, leaver),)))
     assert done.ended - done.started < 10.0
+
+
+def test_no_pod_is_replaced_after_a_member_was_lost_while_min_ready_seconds_passed(
+    lab: SimulatedExecutor, real: KubernetesExecutor
+) -> None:
+    """Kubernetes takes the pod of a dead machine for Ready for 40 s more."""
+
+    def watch(now: Progress) -> None:
+        if now.kind == "started" and now.step.title == "roll pod 2 of 3":
+            new = max(lab.view().pods_of(CENTRAL), key=lambda pod: pod.ready_since)
+            lab.kube.clock.call_later(10.0, lambda: lab.inject(Fault(FaultKind.NODE_DOWN, (new.node,))))
+
+    plan = planned(real, "remove", NODES[2])
+    session = JudgedSession(real, plan=plan)
+    assert session.attempt(plan, watch=watch).how == "stopped"
+    assert (held(lab), session.lowest) == (True, {"nb": 0, "sb": 0})
