@@ -54,8 +54,8 @@ PLANTED = {
     ),
     "no second look before a rollout is let go": Planted(
         "harness.steps.rollout:RollNextPod.act",
-        "self.blocked(executor.view()) is None",
-        "True",
+        "look again.\n        executor.wait(lambda: self.blocked(executor.view()) is None",
+        "look again.\n        executor.wait(lambda: True",
         steps.test_no_pod_goes_if_a_member_dies_while_the_leadership_moves,
         ROLL,
     ),
@@ -191,7 +191,7 @@ PLANTED = {
         rare.test_a_timeline_begins_with_its_first_look_and_shows_who_joins,
     ),
     "a role that is none": Planted(
-        "harness.runner.recorder:_seen",
+        "harness.runner.recorder:Recorder.observe",
         "split()[0]",
         "split()[1]",
         rare.test_a_timeline_begins_with_its_first_look_and_shows_who_joins,
