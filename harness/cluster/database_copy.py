@@ -31,6 +31,10 @@ LAST_COPY = ".last-copy-"
 cluster's id follow, and the time: ``ovnnb_db.db.last-copy-26b37dad-1766390000``."""
 ID_DIGITS = 8
 
+FIRST_ENTRIES = 3
+"""The last entry of a new cluster that nobody has written to: one for its content, and one for each of two leaders,
+when it is made and when its first member starts."""
+
 _FIELD = re.compile(
     r"^ (server_id|prev_term|prev_index|prev_servers|term|index|servers|commit_index): (.*)$", re.MULTILINE
 )
@@ -101,7 +105,8 @@ def ahead(view: ClusterView, database: Database, copies: Iterable[DatabaseCopy])
 
     A copy of the same cluster goes further where the leader has lost its disk and joined again with its old id. A copy
     of another cluster counts, unless that was made anew from one that goes as far. What a server has founded with an
-    empty disk has one member; it counts once it has more entries than the leader.
+    empty disk has one member; it counts once it has more entries than the leader, or any rows if the leader is alone
+    too.
     """
     copies = [copy for copy in copies if copy.database is database]
     pair = view.leader(database)
@@ -113,7 +118,8 @@ def ahead(view: ClusterView, database: Database, copies: Iterable[DatabaseCopy])
     rest = [copy for copy in copies if copy.members and not copy.is_kept and copy.node not in following]
     same = [copy for copy in rest if copy.cluster_id == led and copy.commit > end]
     other = [copy for copy in rest if copy.cluster_id != led and not was_replaced(copy, copies)]
-    return furthest_first([*same, *(copy for copy in other if len(copy.members) > 1 or copy.index > end)])
+    least = end if len(pair[1].servers) > 1 else min(end, FIRST_ENTRIES)
+    return furthest_first([*same, *(copy for copy in other if len(copy.members) > 1 or copy.index > least)])
 
 
 def furthest_first(copies: list[DatabaseCopy]) -> tuple[DatabaseCopy, ...]:

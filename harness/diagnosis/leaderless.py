@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from enum import Enum
 
-from harness.cluster import CENTRAL, ClusterView, Database
+from harness.cluster import CENTRAL, ClusterView, Database, Fact
 from harness.diagnosis.servers import Server, configured, needed, pods_are_listed
 
 
@@ -42,7 +42,7 @@ def why(view: ClusterView, database: Database) -> Leaderless | None:
     if not servers:
         joining = {node for node, _ in view.statuses(database)}
         pods = [pod for pod in view.pods_of(CENTRAL) if pod.active and pod.node]
-        others = not pods or any(pod.node not in joining for pod in pods)
+        others = not pods or any(view.report(database, str(pod.node)) is None for pod in pods)
         return Leaderless(Reason.NOT_ASKED, ()) if joining and others else None
     up = sum(server.takes_part for server in servers)
     if up >= needed(servers):
@@ -50,7 +50,8 @@ def why(view: ClusterView, database: Database) -> Leaderless | None:
     missing = tuple(server for server in servers if not server.takes_part)
     doubtful = tuple(server for server in missing if not server.is_down(view) or _may_run(view, server))
     if up + len(doubtful) >= needed(servers):
-        asked = tuple(server for server in doubtful if server.report is None)
+        there = (server for server in doubtful if server.node is not None or not view.knows(Fact.NODES))
+        asked = tuple(server for server in there if server.report is None)
         return Leaderless(Reason.NOT_ASKED, asked) if asked else Leaderless(Reason.ELECTION, ())
     lost = sum(server.is_lost(view) for server in missing)
     silent = tuple(server for server in missing if not server.connected)

@@ -187,22 +187,23 @@ def _tried(view: ClusterView, node: Node, pod: Pod) -> bool:
 
 def doubtful(view: ClusterView, files: Files) -> tuple[Database, ...]:
     """Databases of which as many servers are outside as in the cluster that answers: that may be the wrong one, founded
-    by a server that had lost its disk, and nothing but their files tells. Where ``files`` are of the cluster that
-    answers, their server was kicked; where there is none, no data can be lost."""
+    by a server that had lost its disk, and nothing but their files tells. Where ``files`` were read, LAST-COPY
+    compares them; where there is none, no data can be lost."""
     found = []
     for database in DATABASES:
         inside = set(health.member_hosts(view, database))
-        outside = [node for node in outside_of(view, database) if not _was_member(view, database, files.get(node.name))]
+        outside = [node for node in outside_of(view, database) if not _is_known(view, database, files.get(node.name))]
         if inside and len(outside) >= len(inside):
             found.append(database)
     return tuple(found)
 
 
-def _was_member(view: ClusterView, database: Database, files: NodeFiles | None) -> bool:
+def _is_known(view: ClusterView, database: Database, files: NodeFiles | None) -> bool:
     if files is None or files.names is None:
         return False
-    teller, ids = health.teller(view, database), {copy.cluster_id for copy in files.copies if copy.database is database}
-    return database.file not in files.names or (teller is not None and teller[1].cluster_id in ids)
+    teller, read = health.teller(view, database), [one for one in files.copies if one.name == database.file]
+    is_same = teller is not None and any(copy.cluster_id == teller[1].cluster_id for copy in read)
+    return database.file not in files.names or is_same or bool(read and view.leader(database))
 
 
 def outside_of(view: ClusterView, database: Database) -> tuple[Node, ...]:

@@ -75,7 +75,7 @@ def not_seen(view: ClusterView, missing: Sequence[Database], nodes: Sequence[str
     """The question what the copies are on nodes where nobody has looked, and whose servers have not answered."""
     pods = [pod for name in nodes if (pod := view.central_pod(name)) and pod.phase == "Running" and not pod.reason]
     looks = f"ovnswap apply {typed} {LOOKS}"
-    if not (pods and view.unknown):  # only a text can be added to
+    if not (pods and missing and view.unknown):  # only a text can be added to
         return BadInput(
             f"nobody has looked at the databases' files on {_and(nodes)}",
             why="where ovn-central does not run, a look takes a pod there, and a plan makes none",

@@ -13,6 +13,7 @@ from harness import steps
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, DatabaseCopy, Fact, MemberStatus, Node, health
 from harness.cluster.addresses import host_of, is_ip, split_list
 from harness.cluster.database_copy import (
+    FIRST_ENTRIES,
     LAST_COPY,
     Look,
     ahead,
@@ -34,15 +35,10 @@ from harness.procedures import lookup
 from harness.procedures.guarded import restartable_pods, tell_clients
 from harness.procedures.no_copy import LOOKS, in_container, no_copy, not_seen
 from harness.procedures.plan import Plan
-from harness.procedures.repair import listing
+from harness.procedures.repair import is_needed, listing
 from harness.steps import Step
 from harness.steps.repair import stale_entries
 from harness.util.shell import word
-
-FIRST_ENTRIES = 3
-"""The last entry of a new cluster that nobody has written to: one for its content, and one for each of two leaders,
-when it is made and when its first member starts."""
-
 
 Further = dict[Database, tuple[DatabaseCopy, ...]]
 """Copies that may have rows which the leader's cluster lacks."""
@@ -104,7 +100,7 @@ def recover(view: ClusterView, gone: tuple[str, ...], copy: str, look: Look) -> 
         if (refused := _waiting_for_a_lone_leader(view, database)) is not None:
             return refused
     if len(led) == len(DATABASES):
-        return _finish(view, gone, further, copy, files)
+        return _finish(view, gone, further, copy, files, asked)
     unknown = [name for name in gone if not is_ip(name) and view.node(name) is None]
     if unknown:
         known = ", ".join(node.name for node in places(view))
@@ -510,7 +506,7 @@ def _notes(view: ClusterView, lost: list[Loss], chosen: Node) -> tuple[str, ...]
     return tuple(notes)
 
 
-def _finish(view: ClusterView, gone: tuple[str, ...], further: Further, copy: str, files: Files) -> Plan:
+def _finish(view: ClusterView, gone: tuple[str, ...], further: Further, copy: str, files: Files, asked: str) -> Plan:
     """What is left of a recovery that was cut off when its databases had leaders again: nobody who is gone is in
     NODE_IPS, and whoever else it lists comes in. The copies that go ``further`` are given up, as the operator said.
     Raises :class:`NothingToDo` if that is so."""
@@ -546,10 +542,10 @@ def _finish(view: ClusterView, gone: tuple[str, ...], further: Further, copy: st
         "(apply counts them)"
         for node in dict.fromkeys(step.source for step in converted if isinstance(step, steps.Backup))
     )
-    if given_up and first is not None and (listed == after or len(nodes) < len(waiting) or is_halfway):
+    if given_up and counts is not None and (listed == after or len(nodes) < len(waiting) or is_halfway):
         typed = [*converted, *_joined(view, after, nodes), steps.ResetAgents(), *_writers(view, listed)]
         order = "the copies that are given up are set aside, and their servers join again; nothing else is changed"
-        return Plan("guarded", "recover", None, lookup.target(counts or first), tuple(typed), order, notes)
+        return Plan("guarded", "recover", None, lookup.target(counts), tuple(typed), order, notes)
     typed = [*converted, *(steps.Unlabel(n.name, view.label[0]) for n in view.labelled() if n.address not in after)]
     if listed != after and first is not None:
         typed += [steps.SetEnv("Deployment", CENTRAL, "NODE_IPS", after), steps.Scale(CENTRAL, len(after))]
@@ -558,6 +554,10 @@ def _finish(view: ClusterView, gone: tuple[str, ...], further: Further, copy: st
     given = [workload.env for workload in lookup.clients(view)] + [pod.env for pod in restartable_pods(view)]
     outdated = any(split_list(env["OVN_DB_IPS"]) != after for env in given if "OVN_DB_IPS" in env)
     if first is None or len(nodes) < len(waiting) or is_halfway or not (typed or outdated):
+        running = {host for database in DATABASES for host in health.running_hosts(view, database)}
+        silent = [node.name for node in places(view) if copy and node.ready and node.address not in running]
+        if unseen := [name for name in silent if name not in files or files[name].names is None]:
+            raise not_seen(view, (), unseen, asked)  # what --copy is to give up may be in these files
         raise NothingToDo("nb and sb have a leader each: no majority is lost", todo="ovnswap status")
     typed += [steps.ResetAgents(), *tell_clients(view, after)]
     order = (
@@ -580,6 +580,7 @@ def _converted(view: ClusterView, nodes: list[Node], further: Further, files: Fi
         key=lambda node: any(status is not None and health.is_joining(status) for status in told[node.name].values())
     )
     typed: list[Step] = []
+    both = {*view.node_ips}.intersection(*(health.live_hosts(view, db) for db in DATABASES))
     for number, node in enumerate(turns, start=1):
         old = told[node.name]
         anew = [db for db in DATABASES if db in old or node.address not in health.member_hosts(view, db)]
@@ -588,6 +589,13 @@ def _converted(view: ClusterView, nodes: list[Node], further: Further, files: Fi
         typed += [steps.Backup(db, node.name) for db in served if there is None or db.file in there]
         down, stale = _out_of_order(view, node), [db for db in old if stale_entries(view, db, node.address)]
         typed += [steps.RemoveStale(db, node.name, node.address, down) for db in stale]
+        if both and any(is_needed(view, db, node) for db in DATABASES if db not in anew):
+            # Without a leader in sight, the first of NODE_IPS founds a cluster where it has no file.
+            hosts = tuple(sorted(view.node_ips, key=lambda one: one not in both))
+            typed += [steps.StopCentral((), ()), *listing(view, hosts)]
+            typed += [steps.SetOldAside(db, node.name, node.address, view.directory, db in old) for db in anew]
+            typed.append(steps.Scale(CENTRAL, len(view.node_ips)))
+            continue
         typed += [steps.SetAside(db, node.name, node.address, view.directory, db in old) for db in anew]
         later = (*(other.address for other in turns[number:]), *down)
         typed.append(steps.RestartPod(node.name, node.address, tuple(db.value for db in anew), later))

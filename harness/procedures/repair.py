@@ -143,14 +143,19 @@ def _out_of_order(view: ClusterView, files: Files) -> set[str]:
     return {host for check in wrong if check.verdict == REFUSED for host in check.hosts}
 
 
-def _stalls(view: ClusterView, database: Database, node: Node, found: Ills) -> bool:
-    """Whether ``database``, which needs no repair, has a majority with the server on ``node`` and none without."""
+def is_needed(view: ClusterView, database: Database, node: Node) -> bool:
+    """Whether ``database`` has a majority with the server on ``node``, and none without."""
     members = health.member_hosts(view, database)
     others = health.running_hosts(view, database).intersection(members) - {node.address}
+    return node.address in members and len(others) + 1 == majority(len(members))
+
+
+def _stalls(view: ClusterView, database: Database, node: Node, found: Ills) -> bool:
+    """Whether ``database`` needs no repair, and has no majority while the pod on ``node`` restarts."""
+    others = health.running_hosts(view, database).intersection(health.member_hosts(view, database))
     first = next((host for host in view.node_ips if host != node.address), "")  # with no file it would found a cluster
-    is_needed = node.address in members and len(others) + 1 == majority(len(members))
     is_kicked = not any(stale_entries(view, db, node.address) for db in found.all)  # a silent one may be down
-    return database not in found.all and is_kicked and is_needed and first in others
+    return database not in found.all and is_kicked and is_needed(view, database, node) and first in others
 
 
 def _is_stall(check: Check, stalled: tuple[Database, ...]) -> bool:
@@ -189,6 +194,7 @@ def _steps(
         yield Label(name, key, value)
     if stalled:
         yield Scale(CENTRAL, len(hosts))
+        yield from (RemoveStale(db, name, host) for db in stalled if host in health.doubled_hosts(view, db))
     elif found.anew and not halts and (is_placed or view.central_pod(name) is not None):
         yield RestartPod(name, host, _names(found.anew), down)
     yield AwaitVoter(name, host, down)

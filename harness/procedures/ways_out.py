@@ -219,7 +219,7 @@ class WaysOut:
             for stall, mend in variants if node.address not in health.all_member_hosts(view) else ():
                 yield Wanted("guarded", "readdress" if gone else "add", node.name, accept_stall=stall, mend=mend)
         for host in hosts:
-            if host not in [node.address for node in up]:
+            if host not in [node.address for node in up] and (host in gone or view.node_at(host) is not None):
                 name = view.name_at(host)
                 for stall, mend in variants:
                     yield Wanted("guarded", "replace", name, self._spare, accept_stall=stall, mend=mend)

@@ -169,7 +169,8 @@ def judge(world: World, end: End, began: float, before: Any, history: Any, kept:
     if end.kind == "home":
         end.harm += [f"{name}, which was well, was taken out" for name in sorted(out - world.spoilt)]
     small = max(map(len, sound.values())) < 3  # each restart costs the majority, and a plan says so
-    if not small and not any("ovnswap apply recover" in line for line in end.story):  # that stops all servers
+    stops_all = re.compile(r"ovnswap apply (recover|repair \S+ --accept-stall)")  # and says so before
+    if not small and not any(map(stops_all.search, end.story)):
         end.harm += [f"no majority: {one}" for one in watch.lost.values()]
     if end.kind == "home" and end.left:
         end.kind, end.cause = "false-safe", "; ".join(end.left[:3])

@@ -70,7 +70,29 @@ def test_states_that_once_went_wrong_lead_home(state: str, draw: int) -> None:
     [
         *((number, False) for number in (137, 151, 169, 189, 218, 22011, 41048, 41063, 41066, 42072, 42080, 43006)),
         *((number, False) for number in (389, 489, 894, 918, 967, 970, 1013, 1063, 1394, 1829, 1915, 43013, 43085)),
-        *((number, True) for number in (52, 72, 164, 180, 264, 1064, 1424, 1456, 1532, 1552, 44035, 44036, 44105)),
+        *(
+            (number, True)
+            for number in (
+                52,
+                72,
+                164,
+                180,
+                264,
+                1064,
+                1424,
+                1456,
+                1532,
+                1552,
+                44035,
+                44036,
+                44105,
+                51019,
+                51136,
+                62028,
+                62035,
+                62126,
+            )
+        ),
     ],
 )
 def test_drawn_states_that_once_went_wrong_lead_home(number: int, pastes: bool) -> None:

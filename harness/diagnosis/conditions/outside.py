@@ -39,7 +39,8 @@ def _last_copy_finding(view: ClusterView, node: str, held: list[DatabaseCopy], f
     todo = f"change nothing on {node}. {first} build the databases anew from it: {take}. "
     todo += f"To give up the rows on {node}, and keep what {other} has: {keep}"
     why = "a server that lost its disk leads there: whatever clears the files of the other one takes the data away"
-    if all(len(copy.members) == 1 < len(leaders[copy.database][1].servers) for copy in held):
+    led = [(copy, leaders[copy.database][1]) for copy in held]
+    if all(len(copy.members) == 1 and (len(one.servers) > 1 or copy.index < one.log_end) for copy, one in led):
         todo = f"stop the cluster on {node}, and keep its rows in a file: {keep}; "
         todo += f"or, if the rows of {other} count less: {take}"
         why = f"{node} has founded a cluster with an empty disk, and clients write to both"
@@ -77,7 +78,9 @@ def _second_cluster(view: ClusterView, files: Files) -> Iterator[Check]:
     for node, servers in found.items():
         yield _second_cluster_finding(view, node, servers)
     if not found:
-        yield from (_suspicion(view, database) for database in outsiders.doubtful(view, files))
+        for database in outsiders.doubtful(view, files):  # a server that waits to leave is restarted first
+            if not all(status.status.startswith(("leaving", "joining")) for _, status in view.statuses(database)):
+                yield _suspicion(view, database)
 
 
 def _second_cluster_finding(view: ClusterView, node: str, servers: list[tuple[Database, MemberStatus]]) -> Check:
