@@ -236,7 +236,8 @@ class WaysOut:
         view = self._view
         agents = (one.env.get("OVN_DB_IPS", "") for one in view.workloads if one.kind == "DaemonSet")
         before = {host for listed in agents for host in split_list(listed)}
-        now = [{*view.node_ips}, {node.address for node in view.labelled()}]
+        # A plan begins with NODE_IPS only where that gets its newcomer: else somebody has edited the list.
+        now = [{*view.node_ips} if {*view.node_ips} - before else before, {node.address for node in view.labelled()}]
         now += [{*health.member_hosts(view, database)} for database in DATABASES]
         old, new = (
             [*map(view.name_at, hosts)] for hosts in (before - set.intersection(*now), set.union(*now) - before)

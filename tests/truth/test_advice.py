@@ -91,6 +91,9 @@ def test_states_that_once_went_wrong_lead_home(state: str, draw: int) -> None:
                 62028,
                 62035,
                 62126,
+                62217,
+                73203,
+                73228,
             )
         ),
     ],

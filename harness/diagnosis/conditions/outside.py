@@ -11,7 +11,7 @@ from harness.cluster.preflight import Check
 from harness.diagnosis import kubectl, outsiders
 from harness.diagnosis.base import Condition, Files, Seen
 from harness.diagnosis.outsiders import is_cut_off, is_stuck, joiners, let_in, reason
-from harness.diagnosis.servers import host_told_by
+from harness.diagnosis.servers import host_told_by, pods_are_listed
 from harness.steps.lines import every_status
 from harness.util.shell import word
 
@@ -112,7 +112,8 @@ def _suspicion(view: ClusterView, database: Database) -> Check:
     teller = health.teller(view, database)
     verb = "repair" if any(view.name_at(host) == outside[0] for host in view.node_ips) else "readdress"
     todo = f"clear no file: ovnswap apply {verb} {word(outside[0])} compares them first"
-    asked = tuple(kubectl.in_pod(view, name, tool) for name in (*inside, *outside)) if view.unknown else ()
+    placed = [name for name in (*inside, *outside) if view.central_pod(name) or not pods_are_listed(view)]
+    asked = tuple(kubectl.in_pod(view, name, tool) for name in placed) if view.unknown else ()
     todo += ". By hand, see whether the files are of one cluster, which these print" * bool(asked)
     pods = [pod for name in outside if view.report(database, name) is None and (pod := view.central_pod(name))]
     if asked and any(pod.ready for pod in pods):
