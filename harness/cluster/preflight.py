@@ -44,5 +44,8 @@ class Check:
 
     @property
     def brief(self) -> str:
-        """``todo`` for one line, with a word on where the commands are."""
-        return self.todo + " (the commands: ovnswap status)" * bool(self.commands)
+        """``todo`` in one line, with its commands unless somebody has to look or log in between them."""
+        if any(not one.startswith("kubectl ") or one.startswith("kubectl get") for one in self.commands):
+            return f"{self.todo} (the commands: ovnswap status -v)"
+        typed = "; ".join(command.partition("  # ")[0] for command in self.commands)
+        return f"{self.todo}: {typed}" if typed else self.todo

@@ -203,7 +203,7 @@ def _is_known(view: ClusterView, database: Database, files: NodeFiles | None) ->
         return False
     teller, read = health.teller(view, database), [one for one in files.copies if one.name == database.file]
     is_same = teller is not None and any(copy.cluster_id == teller[1].cluster_id for copy in read)
-    return database.file not in files.names or is_same or bool(read and view.leader(database))
+    return database.file not in files.names or is_same or bool(read and read[0].members and view.leader(database))
 
 
 def outside_of(view: ClusterView, database: Database) -> tuple[Node, ...]:

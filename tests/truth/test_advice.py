@@ -69,7 +69,10 @@ def test_states_that_once_went_wrong_lead_home(state: str, draw: int) -> None:
     ("number", "pastes"),
     [
         *((number, False) for number in (137, 151, 169, 189, 218, 22011, 41048, 41063, 41066, 42072, 42080, 43006)),
-        *((number, False) for number in (389, 489, 894, 918, 967, 970, 1013, 1063, 1394, 1829, 1915, 43013, 43085)),
+        *(
+            (number, False)
+            for number in (389, 489, 894, 918, 967, 970, 1013, 1063, 1394, 1829, 1915, 43013, 43085, 51259)
+        ),
         *(
             (number, True)
             for number in (
