@@ -6,44 +6,7 @@ import re
 from collections.abc import Callable, Sequence
 from typing import Any
 
-from language import (
-    Bridge,
-    Call,
-    ChangeTimer,
-    CheckCluster,
-    Compact,
-    Copy,
-    Create,
-    CutAt,
-    Exit,
-    FailureTest,
-    Heal,
-    Join,
-    Kick,
-    Kill,
-    Leave,
-    Look,
-    OneWay,
-    Operation,
-    Outcome,
-    Partition,
-    Pause,
-    Read,
-    Restore,
-    RestoreJoinFile,
-    Resume,
-    Run,
-    Script,
-    Server,
-    Start,
-    Stop,
-    Until,
-    View,
-    Views,
-    Wait,
-    Wipe,
-    Write,
-)
+import language as do
 from worlds.protocol import NAME, Answer, World
 
 from harness.cluster import MemberStatus, PendingServer, ServerEntry
@@ -59,7 +22,7 @@ REFUSALS = (
 """What servers say of files that they don't open, in the words that all releases have."""
 
 
-def play(world: World, script: Sequence[Operation], before_each: Callable[[], object] = lambda: None) -> Outcome:
+def play(world: World, script: Sequence[do.Operation], before_each: Callable[[], object] = lambda: None) -> do.Outcome:
     """Every operation in turn, then one look at every server. ``before_each`` may let time pass, as real ones do.
 
     An operation on a server that is not there, or is paused, does nothing and says so.
@@ -69,10 +32,10 @@ def play(world: World, script: Sequence[Operation], before_each: Callable[[], ob
     for place, operation in enumerate(script):
         before_each()
         replies.append(player.do(operation))
-        if isinstance(operation, Wait) and player.settled is not None:
+        if isinstance(operation, do.Wait) and player.settled is not None:
             settled.append((place, player.settled))
     before_each()
-    return Outcome(tuple(replies), player.views(), tuple(settled))
+    return do.Outcome(tuple(replies), player.views(), tuple(settled))
 
 
 class Player:
@@ -81,18 +44,18 @@ class Player:
     def __init__(self, world: World) -> None:
         self.world = world
         self.numbers: list[int] = []
-        self.settled: Views | None = None  # what the latest Wait has seen
+        self.settled: do.Views | None = None  # what the latest Wait has seen
         self.named: dict[str, int] = {}
         self._stopped: dict[int, str] = {}
         self._paused: dict[int, None] = {}
         self._copied: dict[int, None] = {}
 
-    def do(self, operation: Operation) -> str:
+    def do(self, operation: do.Operation) -> str:
         return DO[type(operation)](self, operation)
 
     # -- names ------------------------------------------------------------------------------------------------------
 
-    def number(self, server: Server) -> int:
+    def number(self, server: do.Server) -> int:
         return self.named[server] if isinstance(server, str) else server
 
     def name(self, number: int, life: int = 0) -> str:
@@ -119,14 +82,14 @@ class Player:
 
     # -- who is there -----------------------------------------------------------------------------------------------
 
-    def answers(self, server: Server) -> bool:
+    def answers(self, server: do.Server) -> bool:
         number = self.number(server)
         return self.world.alive(number) and number not in self._paused
 
-    def absent(self, server: Server) -> str:
+    def absent(self, server: do.Server) -> str:
         return "paused" if self.number(server) in self._paused else "not running"
 
-    def status(self, server: Server) -> MemberStatus | None:
+    def status(self, server: do.Server) -> MemberStatus | None:
         return self.world.status(self.number(server)) if self.answers(server) else None
 
     def _began(self, number: int, refusal: str) -> str:
@@ -141,20 +104,20 @@ class Player:
         if number not in self.numbers:
             self.numbers.append(number)
 
-    def create(self, op: Create) -> str:
+    def create(self, op: do.Create) -> str:
         number = self.number(op.server)
         self._new(number)
         self.world.create(number, op.timer)
         return self._began(number, "")
 
-    def join(self, op: Join) -> str:
+    def join(self, op: do.Join) -> str:
         number = self.number(op.server)
         self._new(number)
         via = (self.number(other) for other in op.via)
         self.world.join(number, *via, cid=op.cid, database=op.database or NAME)
         return self._began(number, "")
 
-    def start(self, op: Start) -> str:
+    def start(self, op: do.Start) -> str:
         number = self.number(op.server)
         if self.world.alive(number):
             return "running"
@@ -162,7 +125,7 @@ class Player:
             return "no file"
         return self._began(number, self.world.start(number))
 
-    def _end(self, server: Server, how: Callable[[int], None], state: str = "stopped") -> str:
+    def _end(self, server: do.Server, how: Callable[[int], None], state: str = "stopped") -> str:
         number = self.number(server)
         died = self.world.death(number)
         if self.world.alive(number) and not died:
@@ -173,23 +136,23 @@ class Player:
         self._stopped[number] = state
         return ""
 
-    def kill(self, op: Kill) -> str:
+    def kill(self, op: do.Kill) -> str:
         return self._end(op.server, self.world.kill)
 
-    def stop(self, op: Stop) -> str:
+    def stop(self, op: do.Stop) -> str:
         return self._end(op.server, self.world.stop) if self.answers(op.server) else self.absent(op.server)
 
-    def exit(self, op: Exit) -> str:
+    def exit(self, op: do.Exit) -> str:
         return self._end(op.server, self.world.exit) if self.answers(op.server) else self.absent(op.server)
 
-    def pause(self, op: Pause) -> str:
+    def pause(self, op: do.Pause) -> str:
         if not self.answers(op.server):
             return self.absent(op.server)
         self.world.pause(self.number(op.server))
         self._paused[self.number(op.server)] = None
         return ""
 
-    def resume(self, op: Resume) -> str:
+    def resume(self, op: do.Resume) -> str:
         if self.number(op.server) not in self._paused:
             return "not paused"
         del self._paused[self.number(op.server)]
@@ -198,12 +161,12 @@ class Player:
 
     # -- files ------------------------------------------------------------------------------------------------------
 
-    def wipe(self, op: Wipe) -> str:
+    def wipe(self, op: do.Wipe) -> str:
         self._end(op.server, self.world.kill, "wiped")
         self.world.remove_file(self.number(op.server))
         return ""
 
-    def copy(self, op: Copy) -> str:
+    def copy(self, op: do.Copy) -> str:
         number = self.number(op.server)
         if self._stopped.get(number) == "wiped":
             return "no file"
@@ -211,48 +174,48 @@ class Player:
         self._copied[number] = None
         return ""
 
-    def restore(self, op: Restore | RestoreJoinFile) -> str:
+    def restore(self, op: do.Restore | do.RestoreJoinFile) -> str:
         number = self.number(op.server)
-        if isinstance(op, Restore) and number not in self._copied:
+        if isinstance(op, do.Restore) and number not in self._copied:
             return "no copy"
         self._end(op.server, self.world.kill, "restored")
-        self.world.restore(number, pristine=isinstance(op, RestoreJoinFile))
+        self.world.restore(number, pristine=isinstance(op, do.RestoreJoinFile))
         return ""
 
     # -- network ----------------------------------------------------------------------------------------------------
 
-    def partition(self, op: Partition) -> str:
+    def partition(self, op: do.Partition) -> str:
         for group in op.groups:
             for other in op.groups:
                 if other is not group:
                     self._cut_all(group, other)
         return ""
 
-    def bridge(self, op: Bridge) -> str:
+    def bridge(self, op: do.Bridge) -> str:
         self._cut_all(op.left, op.right)
         self._cut_all(op.right, op.left)
         return ""
 
-    def _cut_all(self, sources: Sequence[Server], targets: Sequence[Server]) -> None:
+    def _cut_all(self, sources: Sequence[do.Server], targets: Sequence[do.Server]) -> None:
         for source in sources:
             for target in targets:
                 self.world.cut(self.number(source), self.number(target))
 
-    def one_way(self, op: OneWay) -> str:
+    def one_way(self, op: do.OneWay) -> str:
         self.world.cut(self.number(op.source), self.number(op.target))
         return ""
 
-    def cut_at(self, op: CutAt) -> str:
+    def cut_at(self, op: do.CutAt) -> str:
         self.world.cut_at(self.number(op.source), self.number(op.target), op.word)
         return ""
 
-    def heal(self, op: Heal) -> str:
+    def heal(self, op: do.Heal) -> str:
         self.world.heal(*(self.number(server) for server in op.between))
         return ""
 
     # -- questions --------------------------------------------------------------------------------------------------
 
-    def _ask(self, server: Server, command: str, *words: str) -> str:
+    def _ask(self, server: do.Server, command: str, *words: str) -> str:
         if not self.answers(server):
             return self.absent(server)
         return self._reply(self.world.ask(self.number(server), command, *words))
@@ -261,7 +224,7 @@ class Player:
         code, text = answer
         return self.readable(text) if code == 0 else f"error: {self.readable(text)}"
 
-    def kick(self, op: Kick) -> str:
+    def kick(self, op: do.Kick) -> str:
         number = self.number(op.target)
         sid = self.world.sid(number, op.life) if op.by != "text" else ""
         words = {
@@ -273,36 +236,36 @@ class Player:
         }
         return self._ask(op.at, "cluster/kick", words.get(op.by, op.text))
 
-    def leave(self, op: Leave) -> str:
+    def leave(self, op: do.Leave) -> str:
         return self._ask(op.server, "cluster/leave")
 
-    def change_timer(self, op: ChangeTimer) -> str:
+    def change_timer(self, op: do.ChangeTimer) -> str:
         return self._ask(op.server, "cluster/change-election-timer", str(op.milliseconds))
 
-    def compact(self, op: Compact) -> str:
+    def compact(self, op: do.Compact) -> str:
         return self._ask(op.server, "ovsdb-server/compact")
 
-    def failure_test(self, op: FailureTest) -> str:
+    def failure_test(self, op: do.FailureTest) -> str:
         return self._ask(op.server, "cluster/failure-test", op.scenario)
 
-    def write(self, op: Write) -> str:
+    def write(self, op: do.Write) -> str:
         if not self.answers(op.server):
             return self.absent(op.server)
         return self.world.insert(self.number(op.server), op.row, op.seconds)
 
-    def read(self, op: Read) -> str:
+    def read(self, op: do.Read) -> str:
         if not self.answers(op.server):
             return self.absent(op.server)
         rows = self.world.read(self.number(op.server), op.seconds)
         return rows if isinstance(rows, str) else " ".join(rows)
 
-    def look(self, op: Look) -> str:
+    def look(self, op: do.Look) -> str:
         status = self.status(op.server)
         if status is None:
             return self._ask(op.server, "cluster/status")
         return "; ".join(f"{field} {self.field(op, status, field)}".rstrip() for field in op.fields)
 
-    def field(self, op: Look, status: MemberStatus, field: str) -> str:
+    def field(self, op: do.Look, status: MemberStatus, field: str) -> str:
         known = FIELDS.get(field)
         if known is not None:
             return known(self, status)
@@ -326,11 +289,11 @@ class Player:
     def pending(self, lines: Sequence[PendingServer]) -> list[str]:
         return sorted(f"{self.who(line.sid4)} ({line.phase})" for line in lines)
 
-    def check_cluster(self, op: CheckCluster) -> str:
+    def check_cluster(self, op: do.CheckCluster) -> str:
         complaint = self.world.check_cluster(*(self.number(server) for server in op.servers))
         return "inconsistent" if complaint else "consistent"
 
-    def call(self, op: Call) -> str:
+    def call(self, op: do.Call) -> str:
         if op.role == "other":
             found = [n for n in map(self.number, op.among) if n not in self.named.values()]
             self.named[op.name] = found[0]
@@ -351,15 +314,15 @@ class Player:
 
     # -- time -------------------------------------------------------------------------------------------------------
 
-    def run(self, op: Run) -> str:
+    def run(self, op: do.Run) -> str:
         self.world.run(op.seconds)
         return ""
 
-    def until(self, op: Until) -> str:
+    def until(self, op: do.Until) -> str:
         came = self.world.until(lambda: CONDITIONS[op.condition](self, op), op.seconds)
         return "yes" if came else "no"
 
-    def wait(self, op: Wait) -> str:
+    def wait(self, op: do.Wait) -> str:
         """Looks again and again: what is seen must have been so for as long as is asked for."""
         began = since = self.world.now()
         self.settled = None
@@ -376,21 +339,21 @@ class Player:
 
     # -- the end ----------------------------------------------------------------------------------------------------
 
-    def views(self) -> Views:
+    def views(self) -> do.Views:
         return tuple((self.name(number), self.view(number)) for number in sorted(self.numbers))
 
-    def view(self, number: int) -> View:
+    def view(self, number: int) -> do.View:
         died = self.world.death(number)
         if died and number not in self._stopped:
-            return View(f"died: {shortened(died)}")
+            return do.View(f"died: {shortened(died)}")
         if not self.answers(number):
-            return View("paused" if number in self._paused else self._stopped.get(number, "stopped"))
+            return do.View("paused" if number in self._paused else self._stopped.get(number, "stopped"))
         status = self.world.status(number)
         if status is None:
-            return View("up", self._reply(self.world.ask(number, "cluster/status")))
+            return do.View("up", self._reply(self.world.ask(number, "cluster/status")))
         leads = "leader" if status.is_leader else "follower" if status.has_leader else "leaderless"
         rows = self.world.rows(number)
-        return View(
+        return do.View(
             "up",
             status.status,
             leads,
@@ -414,7 +377,7 @@ def shortened(text: str) -> str:
 # -- conditions ------------------------------------------------------------------------------------------------------
 
 
-def formed(player: Player, op: Until) -> bool:
+def formed(player: Player, op: do.Until) -> bool:
     """One leader; these servers and no others are the configuration, for all of them; nothing is under way."""
     found = [player.status(server) for server in op.servers]
     wanted = sorted(player.world.sid(player.number(server))[:4] for server in op.servers)
@@ -429,36 +392,36 @@ def formed(player: Player, op: Until) -> bool:
     return settled and follows(player, op) and len({s.log_end for s in found if s is not None}) == 1
 
 
-def follows(player: Player, op: Until) -> bool:
+def follows(player: Player, op: do.Until) -> bool:
     found = [player.status(server) for server in op.servers]
     return all(s is not None and s.has_leader for s in found) and len({s.term for s in found if s is not None}) == 1
 
 
-def gone(player: Player, op: Until) -> bool:
+def gone(player: Player, op: do.Until) -> bool:
     return all(player.answers(server) and player.status(server) is None for server in op.servers)
 
 
-def dead(player: Player, op: Until) -> bool:
+def dead(player: Player, op: do.Until) -> bool:
     return all(player.world.death(player.number(server)) for server in op.servers)
 
 
-def serves(player: Player, op: Until) -> bool:
+def serves(player: Player, op: do.Until) -> bool:
     found = [player.world.rows(player.number(server)) for server in op.servers if player.answers(server)]
     present = [rows is not None and str(op.value) in rows for rows in found]
     return len(found) == len(op.servers) and all(here == (op.condition == "serves") for here in present)
 
 
-def each(condition: Callable[[MemberStatus, int], object]) -> Callable[[Player, Until], bool]:
+def each(condition: Callable[[MemberStatus, int], object]) -> Callable[[Player, do.Until], bool]:
     """Holds if every server has a status, and that is so."""
 
-    def holds(player: Player, op: Until) -> bool:
+    def holds(player: Player, op: do.Until) -> bool:
         found = [player.status(server) for server in op.servers]
         return all(s is not None and condition(s, int(op.value or 0)) for s in found)
 
     return holds
 
 
-CONDITIONS: dict[str, Callable[[Player, Until], bool]] = {
+CONDITIONS: dict[str, Callable[[Player, do.Until], bool]] = {
     "formed": formed,
     "follows": follows,
     "gone": gone,
@@ -500,42 +463,42 @@ FIELDS: dict[str, Callable[[Player, MemberStatus], str]] = {
 }
 
 DO: dict[type[Any], Callable[[Player, Any], str]] = {
-    Create: Player.create,
-    Join: Player.join,
-    Start: Player.start,
-    Stop: Player.stop,
-    Exit: Player.exit,
-    Kill: Player.kill,
-    Pause: Player.pause,
-    Resume: Player.resume,
-    Kick: Player.kick,
-    Leave: Player.leave,
-    ChangeTimer: Player.change_timer,
-    Compact: Player.compact,
-    Write: Player.write,
-    Read: Player.read,
-    FailureTest: Player.failure_test,
-    Partition: Player.partition,
-    OneWay: Player.one_way,
-    Bridge: Player.bridge,
-    CutAt: Player.cut_at,
-    Heal: Player.heal,
-    Wipe: Player.wipe,
-    Copy: Player.copy,
-    Restore: Player.restore,
-    RestoreJoinFile: Player.restore,
-    Run: Player.run,
-    Wait: Player.wait,
-    Until: Player.until,
-    Look: Player.look,
-    CheckCluster: Player.check_cluster,
-    Call: Player.call,
+    do.Create: Player.create,
+    do.Join: Player.join,
+    do.Start: Player.start,
+    do.Stop: Player.stop,
+    do.Exit: Player.exit,
+    do.Kill: Player.kill,
+    do.Pause: Player.pause,
+    do.Resume: Player.resume,
+    do.Kick: Player.kick,
+    do.Leave: Player.leave,
+    do.ChangeTimer: Player.change_timer,
+    do.Compact: Player.compact,
+    do.Write: Player.write,
+    do.Read: Player.read,
+    do.FailureTest: Player.failure_test,
+    do.Partition: Player.partition,
+    do.OneWay: Player.one_way,
+    do.Bridge: Player.bridge,
+    do.CutAt: Player.cut_at,
+    do.Heal: Player.heal,
+    do.Wipe: Player.wipe,
+    do.Copy: Player.copy,
+    do.Restore: Player.restore,
+    do.RestoreJoinFile: Player.restore,
+    do.Run: Player.run,
+    do.Wait: Player.wait,
+    do.Until: Player.until,
+    do.Look: Player.look,
+    do.CheckCluster: Player.check_cluster,
+    do.Call: Player.call,
 }
 
 
-def formation(size: int, timer: int | None = None) -> Script:
+def formation(size: int, timer: int | None = None) -> do.Script:
     """The operations that make servers 1 to ``size`` one cluster, which 1 leads."""
-    steps: list[Operation] = [Create(1, timer), Until("formed", (1,))]
+    steps: list[do.Operation] = [do.Create(1, timer), do.Until("formed", (1,))]
     for number in range(2, size + 1):
-        steps += [Join(number, (1,)), Until("formed", tuple(range(1, number + 1)))]
+        steps += [do.Join(number, (1,)), do.Until("formed", tuple(range(1, number + 1)))]
     return tuple(steps)
