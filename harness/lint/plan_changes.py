@@ -39,7 +39,11 @@ def changes(looked: Looked) -> Iterator[Change]:
     lines = [written.line for written in looked.book.steps] + [looked.end]
     blocks = SequenceMatcher(None, steps, order, autojunk=False).get_matching_blocks()
     kept = {block.b + more: block.a + more for block in blocks for more in range(block.size)}  # still in their order
-    moved = _moved(order, steps, kept)
+    moved: dict[int, int] = {}  # steps that are at another place: number in the plan -> place in the file
+    for number, step in enumerate(order):
+        free = [at for at, other in enumerate(steps) if other == step and at not in (*kept.values(), *moved.values())]
+        if number not in kept and free:
+            moved[number] = free[0]
     places = {**kept, **moved}
     for number, step in enumerate(order):
         if number not in places:
@@ -52,7 +56,8 @@ def changes(looked: Looked) -> Iterator[Change]:
         elif number in moved:
             place = places[number]
             passed = [order[other] for other in places if (other < number) != (places[other] < place)]
-            if not all(_may_pass(step, other, is_first=not number) for other in passed):
+            # Some steps may change places, but the first look comes before any change.
+            if not all(step == one or (interchangeable(step, one) and (one.read_only or number)) for one in passed):
                 seen = f"{step.title} has another place in the plan: it is step {number + 1} there"
                 yield Change(MOVED, lines[place], step, seen, is_first=not number)
     for place, step in enumerate(steps):
@@ -73,19 +78,3 @@ def _order(looked: Looked) -> Sequence[Step]:
         return ()
     kept = [any(isinstance(step, KeepPodForLast) for step in steps) for steps in (looked.steps, anew)]
     return () if kept == [True, False] else anew
-
-
-def _may_pass(step: Step, other: Step, *, is_first: bool) -> bool:
-    """Whether it makes no difference which comes first. The first look comes before any change."""
-    return step == other or (bool(interchangeable(step, other)) and (other.read_only or not is_first))
-
-
-def _moved(order: Sequence[Step], steps: Sequence[Step], kept: dict[int, int]) -> dict[int, int]:
-    """Steps that are at another place: number in ``order`` -> place in ``steps``."""
-    moved: dict[int, int] = {}
-    for number, step in enumerate(order):
-        free = (place for place, other in enumerate(steps) if other == step and place not in kept.values())
-        place = next((place for place in free if place not in moved.values()), None)
-        if number not in kept and place is not None:
-            moved[number] = place
-    return moved

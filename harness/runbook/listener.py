@@ -44,6 +44,7 @@ NOTICED = 60.0
 """Cluster seconds after which Kubernetes and raft know that a member is down."""
 _ACTS = ("kubectl", "helm", "sleep", *ON_NODES, "ln", "tar", "gzip", "tee", "chmod", "chown", "find", "sed")
 """Programs of the player that may change something."""
+_NODE_NAME = re.compile(r"(?:^| |nodeName=)(?!ov[ns]|kube-(?:ovn$|system))([a-z][a-z.]*[\d-][\w.-]*)(?= |,|$)")
 _HANDS_ON = re.compile(r"\| *(?:xargs|while|(?:ba)?sh)\b")
 _HARMLESS = re.compile(
     r"/(?:tmp|var/(?:tmp|log|lock|backups?)|root|home|usr/local|etc/cni|mnt|backups?)/.+"
@@ -165,7 +166,11 @@ class Listener(Player):
     async def run(self, call: console.Call, program: Program | None) -> int:
         shell, text = call.shell, shown(" ".join(call.words))
         if call.name in ("grep", "egrep", "awk", "sed") or "nodeName=" in text or re.search(r"get nodes? ", text):
-            self._pick(text)
+            names = _NODE_NAME.findall(text)
+            addresses = mentioned(re.sub(r"""\\(?=[.\[\]])|["'/]""", " " * ("\\" not in text), text))
+            self._picked, last = [*addresses, *names, self._picked][0], self._last and self._last.found
+            if self._last and isinstance(last, Call) and last.verb == "status" and addresses:
+                self._last.found = replace(last, parts={**last.parts, "id": addresses[0]})
         if call.name == "cd" and call.words:
             shell.files.make_folder(self._filled(["cd", call.words[-1]])[1])
         if call.name == "read" and call.streams.read is self.terminal:  # the operator agrees, or names something
@@ -198,14 +203,6 @@ class Listener(Player):
             return 0
         finally:
             self._muted = False
-
-    def _pick(self, text: str) -> None:
-        names = re.findall(r"(?:^| |nodeName=)(?!ov[ns]|kube-(?:ovn$|system))([a-z][a-z.]*[\d-][\w.-]*)(?= |,|$)", text)
-        addresses = mentioned(re.sub(r"""\\(?=[.\[\]])|["'/]""", " " * ("\\" not in text), text))
-        self._picked = [*addresses, *names, self._picked][0]
-        last = self._last and self._last.found
-        if self._last and isinstance(last, Call) and last.verb == "status" and addresses:
-            self._last.found = replace(last, parts={**last.parts, "id": addresses[0]})
 
     def _typed(self, call: console.Call) -> list[list[str]]:
         """The command as it would be typed at the operator's prompt: one for each machine, and each path that goes."""

@@ -7,7 +7,6 @@ middle of a sentence may only be mentioned.
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator
 from dataclasses import dataclass
 
 from harness.runbook import commands
@@ -62,34 +61,22 @@ def unmarked(line: str) -> str:
 
 def pieces(line: str, below: str = "") -> list[Piece]:
     """The commands of a line. ``below``: the block that follows, which may say the same in full."""
-    cells = _cells(line)
+    row, cells = line.strip(), list[str]()
+    if re.fullmatch(r"\|.*\|", row) or re.match(r"\d+[.)]?\s*\|", row):  # of a table
+        cells = [cell.replace("\\|", "|").strip() for cell in re.split(r"(?<!\\)\|", row.strip("|"))]
+    elif re.match(r"\d+[.)]?\t", row):
+        cells = [cell.strip() for cell in row.split("\t")]
     if cells:
         numbered = re.fullmatch(r"(?:step\s*)?\d+(?:\.\d+)*[.):]?", cells[0], re.IGNORECASE) is not None
         found = [piece for cell in cells for piece in pieces(cell, below)]
         return [piece if numbered or piece.aside else Piece(piece.text, piece.host, ASIDE) for piece in found]
-    if any(tools.begins(found[2].strip()) for found in _CODE.finditer(line)):
-        return list(_coded(line, below))
-    return _bare(line, below)
-
-
-def _cells(line: str) -> list[str]:
-    """The cells of a row of a table; [] for other lines."""
-    stripped = line.strip()
-    if re.fullmatch(r"\|.*\|", stripped) or re.match(r"\d+[.)]?\s*\|", stripped):
-        return [cell.replace("\\|", "|").strip() for cell in re.split(r"(?<!\\)\|", stripped.strip("|"))]
-    if re.match(r"\d+[.)]?\t", stripped):
-        return [cell.strip() for cell in stripped.split("\t")]
-    return []
-
-
-def _coded(line: str, below: str) -> Iterator[Piece]:
-    """Between backticks: a step's are typed, unless a block follows that says the same."""
+    coded = [(one[2].strip(), line[: one.start()]) for one in _CODE.finditer(line) if tools.begins(one[2].strip())]
+    if not coded:
+        return _bare(line, below)
+    # Between backticks: a step's commands are typed, unless a block follows that says the same.
     alone = _CODE.sub("", line).strip(_CLOSING) == "" or _ITEM.match(line) is not None
-    for found in _CODE.finditer(line):
-        text = found[2].strip()
-        named = not alone and _NAME.fullmatch(text)
-        if tools.begins(text) and " " in text and not named and not _told(text, line[: found.start()], below):
-            yield Piece(text, aside="" if alone else ASIDE)
+    typed = (text for text, before in coded if " " in text and not _told(text, before, below))
+    return [Piece(text, aside="" if alone else ASIDE) for text in typed if alone or not _NAME.fullmatch(text)]
 
 
 def _told(text: str, before: str, below: str) -> bool:

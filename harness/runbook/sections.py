@@ -48,7 +48,9 @@ def sections(parts: Sequence[Found], label: str, asked: str = "") -> list[Sectio
     starts = [0]
     for (before, verb), (at, other) in pairwise(marks):
         if verb != other:
-            starts.append(_boundary(parts, before + 1, at))
+            # The next procedure begins at the last chapter's heading, else the last heading, else its first command.
+            heads = [one for one in range(before + 1, at) if isinstance(parts[one], Heading)]
+            starts.append([at, *heads, *(one for one in heads if isinstance(parts[one + 1], Heading))][-1])
     found = []
     for start, end in zip(starts, [*starts[1:], len(parts)], strict=True):
         calls = tuple(part for part in parts[start:end] if isinstance(part, Call))
@@ -79,13 +81,3 @@ def _direction(call: Call, label: str) -> str:
     if call.verb in ("kick", "leave", "unlabel"):
         return "remove"
     return "add" if call.verb == "label" else ""
-
-
-def _boundary(parts: Sequence[Found], first: int, last: int) -> int:
-    """Where the second procedure begins: at the last heading that has only headings before its first command and is
-    followed by another one, as a chapter's is; else at its first heading; else at the command itself."""
-    headings = [at for at in range(first, last) if isinstance(parts[at], Heading)]
-    chapters = [at for at in headings if isinstance(parts[at + 1], Heading)]
-    if chapters:
-        return chapters[-1]
-    return headings[-1] if headings else last

@@ -76,7 +76,12 @@ def decode(data: bytes, name: str) -> str:
     if not data.strip():
         raise BadInput(f"{name} is no runbook: it is empty", todo="name a page or a script with commands")
     if data.lstrip()[:9].lower().startswith((b"<!doctype", b"<html")):
-        data = _shown_by_browsers(data)
+        for element in (b"head", b"script", b"style", b"svg", b"nav", b"footer"):  # no text, and often one long line
+            kept, at, closing = [], 0, b"</" + element + b">"
+            while (start := data.find(b"<" + element, at)) >= 0 and (end := data.find(closing, start)) >= 0:
+                kept += [data[at:start], b"\n" * data.count(b"\n", start, end)]
+                at = end + len(closing)
+            data = b"".join([*kept, data[at:]])
     for number, part in enumerate(data.split(b"\n"), 1):
         if len(part) > LONGEST_LINE:
             raise BadInput(f"{name}:{number} is longer than {LONGEST_LINE} bytes", todo="break the line")
@@ -87,17 +92,6 @@ def decode(data: bytes, name: str) -> str:
             raise BadInput(f"{name} is no runbook: it is no text", todo="name a page or a script") from None
         line = data[: error.start].count(b"\n") + 1
         raise BadInput(f"{name}:{line}: byte {error.start} is no UTF-8 text", todo="save the file as UTF-8") from None
-
-
-def _shown_by_browsers(page: bytes) -> bytes:
-    """A saved web page without what is no part of its text, which may stand in one long line."""
-    for element in (b"head", b"script", b"style", b"svg", b"nav", b"footer"):
-        kept, at = [], 0
-        while (start := page.find(b"<" + element, at)) >= 0 and (end := page.find(b"</" + element + b">", start)) >= 0:
-            kept += [page[at:start], b"\n" * page.count(b"\n", start, end)]
-            at = end + len(element) + 3
-        page = b"".join([*kept, page[at:]])
-    return page
 
 
 def wrong_for_bash(data: bytes, text: str, name: str) -> tuple[int, str] | None:

@@ -50,7 +50,9 @@ def _missing(root: Node, script: bytes) -> Iterator[tuple[int, bytes]]:
         nodes += node.children
         if node.type == "pipeline" and node.id not in inner:
             chain = [node]
-            while chain[-1].type == "list" or (chain[-1].type == "pipeline" and _ends_with_list(chain[-1])):
+            while chain[-1].type == "list" or (
+                chain[-1].type == "pipeline" and chain[-1].named_children[-1].type == "list"
+            ):
                 chain.append(chain[-1].named_children[0 if chain[-1].type == "list" else -1])
             inner |= {one.id for one in chain}
             if len(chain) > 1:
@@ -59,10 +61,6 @@ def _missing(root: Node, script: bytes) -> Iterator[tuple[int, bytes]]:
             between = script[one.end_byte : after.start_byte].replace(b"\\\n", b"")
             if one.type == "variable_assignment" and b"\n" in between:
                 yield one.end_byte, b";"
-
-
-def _ends_with_list(pipeline: Node) -> bool:
-    return pipeline.named_children[-1].type == "list"
 
 
 def is_wrong(node: Node) -> bool:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from itertools import takewhile
 
 from harness.shell.kubectl import parts
 
@@ -21,23 +22,18 @@ _OF_EXEC = frozenset(("container", "stdin", "tty"))
 
 def bare(words: list[str]) -> list[str]:
     """Without ``sudo``, ``timeout 60`` and others that run the command behind them, and without its path."""
-    words = _run_by(words)
-    if words and (program := _PROGRAM.fullmatch(words[0])):
-        words = [program[1], *words[1:]]
-    if words[:1] == ["oc"] or (words[:1] == ["k"] and len(words) > 1):
-        words = ["kubectl", *words[1:]]
-    if words[:1] != [] and words[0] in KUBECTL and words[1:2] == ["kubectl"]:
-        words = ["kubectl", *words[3 if words[2:3] == ["--"] else 2 :]]
-    return words
-
-
-def _run_by(words: list[str]) -> list[str]:
     while words and (words[0] in _RUNS or (words[0] == "command" and words[1:2] and words[1][:1] != "-")):
         first, *words = words
         while words and (words[0].startswith("-") or (first == "env" and "=" in words[0])):
             words = words[2:] if (words[0] in ("-u", "-n") and first != "sudo") or words[0] == "-u" else words[1:]
         if first == "timeout":
             words = words[1:]
+    if words and (program := _PROGRAM.fullmatch(words[0])):
+        words = [program[1], *words[1:]]
+    if words[:1] == ["oc"] or (words[:1] == ["k"] and len(words) > 1):
+        words = ["kubectl", *words[1:]]
+    if words[:1] != [] and words[0] in KUBECTL and words[1:2] == ["kubectl"]:
+        words = ["kubectl", *words[3 if words[2:3] == ["--"] else 2 :]]
     return words
 
 
@@ -75,16 +71,8 @@ def each_target(words: list[str]) -> list[list[str]]:
     targets = [at for at, word in enumerate(words) if re.fullmatch(rf"{_KIND}/[^/\s]+", word)]
     kind = next((at for at, word in enumerate(words) if re.fullmatch(_KIND, word)), None)
     if not targets and kind is not None:
-        targets = _names(words, kind + 1)
+        # Names follow the kind, up to an option or a label.
+        targets = [*takewhile(lambda at: not re.search(r"\A-|=|-\Z", words[at]), range(kind + 1, len(words)))]
     if len(targets) < 2:
         return [words]
     return [[word for at, word in enumerate(words) if at == one or at not in targets] for one in targets]
-
-
-def _names(words: list[str], at: int) -> list[int]:
-    """Where names stand from ``at`` on: neither options, nor their values, nor labels."""
-    found = []
-    while at < len(words) and not words[at].startswith("-") and "=" not in words[at] and not words[at].endswith("-"):
-        found.append(at)
-        at += 1
-    return found
