@@ -338,8 +338,8 @@ def _given(name: str, asked: GateOptions, home: ClusterSpec | None) -> _Given:
         return _Given(subjects, page=(_where(asked, home), asked.node) if is_page else None)
     if asked.node and not arguments and re.search(rb"\$\{?1\b", data):
         arguments = (asked.node,)
-    program = Subject(name, "run", "script", name, 1, data, base=_where(asked, home), froms=asked.froms)
-    return _Given(subjects, replace(program, arguments=arguments), unread=unread)
+    program = Subject.program(name, data, _where(asked, home), arguments)
+    return _Given(subjects, replace(program, froms=asked.froms), unread=unread)
 
 
 def _where(asked: GateOptions, home: ClusterSpec | None) -> ClusterSpec:
@@ -457,9 +457,17 @@ def measured(subjects: Sequence[str], asked: GateOptions, settings: Settings) ->
     """Run ``--mutants``: how many planted mistakes the gate finds."""
     if asked.base is not None or asked.at_least or asked.form not in ("text", "json"):
         raise BadInput("--mutants has no --against and no --at-least, and text or json", todo="leave the others out")
-    scores = []
+    chosen, scores = list[Subject](), list[scoring.Score]()
+    for text in subjects:  # a program is run with its mistakes, where it can be
+        if not programs.is_program(text):
+            chosen += _subjects(text, asked)
+        elif why := programs.unavailable(text) or programs.to_fill_in(read_file(text)):
+            say(f"read, not run: {text}: {why}")
+            chosen += _subjects(text, asked)
+        else:
+            chosen.append(Subject.program(text, read_file(text), _where(asked, None), asked.arguments))
     with stopping() as stop:
-        for subject in [one for text in subjects for one in _measurable(text, asked)]:
+        for subject in chosen:
             scores.append(_measured(subject, settings, stop))
             if stop.heard:
                 break
@@ -469,17 +477,6 @@ def measured(subjects: Sequence[str], asked: GateOptions, settings: Settings) ->
     if any(score.percent < scoring.ENOUGH for score in scores if not score.few):
         return ExitCode.FAILED
     return ExitCode.INCONCLUSIVE if any(score.few for score in scores) else ExitCode.OK
-
-
-def _measurable(text: str, asked: GateOptions) -> list[Subject]:
-    """A program is run with its mistakes, where it can be."""
-    if not programs.is_program(text):
-        return _subjects(text, asked)
-    data = read_file(text)
-    if why := programs.unavailable(text) or programs.to_fill_in(data):
-        say(f"read, not run: {text}: {why}")
-        return _subjects(text, asked)
-    return [Subject(text, "run", "script", text, 1, data, base=_where(asked, None), arguments=asked.arguments)]
 
 
 def _measured(subject: Subject, settings: Settings, stopped: Callable[[], bool]) -> scoring.Score:

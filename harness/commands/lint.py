@@ -160,8 +160,7 @@ def _read_or_run(
             base = twin.lab_of(context, source)
             if book:
                 base = _small(base, bound[0][1], f"{content.decode(errors='replace')} {node}")
-            subject = Subject(file, "run", "script", file, 1, content, base=base, arguments=arguments)
-            ran, more = as_is.linted(subject, book)
+            ran, more = as_is.linted(Subject.program(file, content, base, arguments), book)
             kept = [one for one in found if book and one.rule != UNTRIED]  # the run has tried these lines
             return [ran], sorted([*kept, *more], key=lambda one: one.line)
         except BadInput as error:

@@ -16,7 +16,6 @@ from harness.errors import BadInput, reading
 from harness.gate.cluster_matrix import as_installed
 from harness.gate.subject import as_used, other_member_leads
 from harness.procedures import lookup
-from harness.procedures.plan import Plan
 from harness.procedures.wanted import Wanted
 from harness.rehearsal.case import Case
 from harness.rehearsal.lab_setup import opened
@@ -86,20 +85,14 @@ def bound(book: Book, spec: ClusterSpec) -> Wanted:
         others = " and ".join(f"--verb {verb}" for verb in dict.fromkeys(one.verb for one in found[1:]))
         say(f"note: {book.name} has {len(found)} procedures; the first is rehearsed: {first.verb}. See also {others}")
     _check_part(book.name, first.verb, first.node, view)
-    return as_used(_beginning(book, first), view)
-
-
-def _beginning(book: Book, first: runbook.Runbook) -> Plan:
-    """The steps up to the first line that can't be simulated. Raises :class:`BadInput` if a verdict is wanted, which
-    must not rest on a part of the procedure."""
     plan = first.beginning()
-    if first.ends and not book.once:
+    if first.ends and not book.once:  # a verdict must not rest on a part of the procedure
         text, why = next((one.text, one.why) for one in first.stops if one.line == first.ends)
         todo = "ovnswap gate judges what comes before it, and --calm tells how that goes"
         raise BadInput(f"{book.name}:{first.ends}: can't be tried: {text[:120]}", why=why, todo=todo)
     if first.ends:
         say(f"note: line {first.ends} of {book.name} can't be tried: the run ends before it")
-    return plan
+    return as_used(plan, view)
 
 
 def _lacks(book: Book) -> BadInput:

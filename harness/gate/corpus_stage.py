@@ -12,7 +12,7 @@ from contextlib import closing
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from harness.cluster import ClusterView, Versions
+from harness.cluster import Versions
 from harness.errors import BadInput
 from harness.gate.cluster_matrix import FIRST, FIRST_LEADS, FOLLOWER, NEW, USUAL, ClusterVariant, as_installed
 from harness.gate.subject import Subject
@@ -88,27 +88,19 @@ def cases(
         try:
             with closing(opened(blank)) as lab:
                 view = lab.view()
-                found = _applied(subject, situation, view, blank)
-        except BadInput:
+                wanted = subject.bound(view, case.wanted.node)
+                like = situation.tries[0 if wanted.procedure == "guarded" and wanted.given is None else -1].case
+                plan, theirs = (make(one, view, lambda name: None) for one in (wanted, like.wanted))
+                hits = tuple(carried(hit, theirs, plan) for hit in like.hits)
+                found = replace(blank, wanted=wanted, hits=hits, seed=like.seed, pace=like.pace, moved=like.moved)
+        except BadInput:  # the procedure does not fit there
             continue
         if found not in seen:
             seen.add(found)
-            yield (
-                replace(_shape(situation, found, view), base=as_installed(subject.base, USUAL), cut=bool(subject.ends)),
-                found,
-            )
-
-
-def _applied(subject: Subject, situation: KnownScenario, view: ClusterView, blank: Case) -> Case:
-    """The case: the situation with the subject's procedure. Raises :class:`BadInput` if the procedure does not fit
-    there."""
-    node = situation.tries[0].case.wanted.node
-    wanted = subject.bound(view, node)
-    plan = make(wanted, view, lambda name: None)
-    like = situation.tries[0 if wanted.procedure == "guarded" and wanted.given is None else -1].case
-    theirs = make(like.wanted, view, lambda name: None)
-    hits = tuple(carried(hit, theirs, plan) for hit in like.hits)
-    return replace(blank, wanted=wanted, hits=hits, seed=like.seed, pace=like.pace, moved=like.moved)
+            first = view.labelled()[0].name == case.wanted.node
+            part = NEW if situation.verb == "add" else FOLLOWER if not first else FIRST if found.moved else FIRST_LEADS
+            shape = ClusterVariant(spec.members, part, found.moved, spec.versions, situation.name)
+            yield replace(shape, base=as_installed(subject.base, USUAL), cut=bool(subject.ends)), found
 
 
 def carried(hit: PlannedFault, theirs: Plan, plan: Plan) -> PlannedFault:
@@ -123,9 +115,3 @@ def carried(hit: PlannedFault, theirs: Plan, plan: Plan) -> PlannedFault:
         return replace(hit, step=names.index(key) + 1)
     share = (hit.step - 1) / max(1, len(steps) - 1)
     return replace(hit, step=1 + round(min(1.0, share) * (len(names) - 1)))
-
-
-def _shape(situation: KnownScenario, case: Case, view: ClusterView) -> ClusterVariant:
-    first = view.labelled()[0].name == situation.tries[0].case.wanted.node
-    part = NEW if situation.verb == "add" else FOLLOWER if not first else FIRST if case.moved else FIRST_LEADS
-    return ClusterVariant(case.spec.members, part, case.moved, case.spec.versions, situation.name)

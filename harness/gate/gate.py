@@ -93,7 +93,10 @@ def gate(subject: Subject, settings: Settings = Settings(), tell: Tell = lambda 
         slow=slow(judged.runs),
         coverage=judged.coverage(),
     )
-    found.stories = tuple(_replayed(found, settings))
+    found.stories = (
+        *(_on_real_servers(one, settings) for one in grave[: settings.replays]),
+        *grave[settings.replays :],
+    )
     return found
 
 
@@ -205,19 +208,9 @@ def _line(subject: Subject, story: Story) -> int:
     return next((one.line for one in steps if one.line in causes), changes[-1] if changes else subject.line)
 
 
-def _replayed(found: GateResult, settings: Settings) -> Iterator[Story]:
-    """Run the first stories again on real servers."""
-    reason = executors.unavailable("ovsdb") if settings.replays else ""
-    for number, story in enumerate(found.stories):
-        if number >= settings.replays:
-            yield story
-        elif reason:
-            yield replace(story, replayed=f"not run on real servers: {reason}")
-        else:
-            yield _on_real_servers(story, settings)
-
-
 def _on_real_servers(story: Story, settings: Settings) -> Story:
+    if reason := executors.unavailable("ovsdb"):
+        return replace(story, replayed=f"not run on real servers: {reason}")
     case = story.shortest.case
     spec = replace(case.spec, time_scale=settings.time_scale)
     case = replace(case, spec=spec).under(Source())

@@ -17,7 +17,6 @@ from harness.executor import WaitTimeout
 from harness.gate.cluster_matrix import PROFILES, ClusterVariant
 from harness.gate.corpus_stage import cases, known_scenarios
 from harness.gate.subject import Subject
-from harness.procedures.plan import Plan
 from harness.rehearsal import fault_catalogue
 from harness.rehearsal.case import Case
 from harness.rehearsal.statistics import cells
@@ -166,19 +165,13 @@ def fits(
         except BadInput as error:
             others.append((shape, str(error)))
             continue
+        release, kicks = shape.versions.kube_ovn, any(isinstance(step, Kick | Remove) for step in plan.steps)
         if plan.refusals:
             check = plan.refusals[0]
             others.append((shape, f"refused: {check.id}: {check.seen}"))
-        elif subject.verb == "repair" and (reason := _deletes_after(plan, shape)):
-            others.append((shape, reason))
+        elif subject.verb == "repair" and kicks and release in INTEGRITY_CHECK_RELEASES:  # NODE_IPS stays as it is
+            why = f"Kube-OVN {release} deletes a database that has fewer servers than NODE_IPS lists: upgrade it first"
+            others.append((shape, why))
         else:
             fitting.append(shape)
     return fitting, others
-
-
-def _deletes_after(plan: Plan, shape: ClusterVariant) -> str:
-    """Why no repair in place is right on that release, if it kicks the server: NODE_IPS stays as it is meanwhile."""
-    release = shape.versions.kube_ovn
-    if release not in INTEGRITY_CHECK_RELEASES or not any(isinstance(step, Kick | Remove) for step in plan.steps):
-        return ""
-    return f"Kube-OVN {release} deletes a database that has fewer servers than NODE_IPS lists: upgrade it first"

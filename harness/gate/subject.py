@@ -79,6 +79,11 @@ class Subject:
     """The cluster that the file describes, where it is meant for others too."""
     _made: dict[tuple[ClusterVariant, int | None], Case] = field(default_factory=dict)
 
+    @classmethod
+    def program(cls, name: str, data: bytes, base: ClusterSpec, arguments: tuple[str, ...]) -> Subject:
+        """A file that is run as it is."""
+        return cls(name, "run", "script", name, 1, data, base=base, arguments=arguments)
+
     @property
     def among_others(self) -> bool:
         """Whether the file has other procedures too."""

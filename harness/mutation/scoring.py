@@ -53,8 +53,10 @@ def equivalent(plan: Plan, mutation: str, members: int) -> str:
         return "a removal from three is committed when both survivors have it: the leader's word is everybody's"
     if kind == "reversed" and isinstance(step, SetEnv) and step.workload != CENTRAL and not _compared(plan, at):
         return "clients try the addresses in random order (ovsdb-client(1), ovn-nbctl(8))"
-    if kind == "drop" and isinstance(step, SetEnv) and _set_already(plan, at):
-        return "the same value was set before, and nothing of the procedure has changed it since"
+    if kind == "drop" and isinstance(step, SetEnv):
+        before = {(one.workload, one.variable): one.addresses for one in plan.steps[:at] if isinstance(one, SetEnv)}
+        if before.get((step.workload, step.variable)) == step.addresses:
+            return "the same value was set before, and nothing of the procedure has changed it since"
     return ""
 
 
@@ -68,17 +70,6 @@ def _compared(plan: Plan, at: int) -> bool:
         if isinstance(later, ConfirmEnd):
             return True
     return False
-
-
-def _set_already(plan: Plan, at: int) -> bool:
-    step = plan.steps[at]
-    assert isinstance(step, SetEnv)
-    before = [
-        one
-        for one in plan.steps[:at]
-        if isinstance(one, SetEnv) and (one.workload, one.variable) == (step.workload, step.variable)
-    ]
-    return bool(before) and before[-1].addresses == step.addresses
 
 
 ENOUGH = 95.0
@@ -147,18 +138,14 @@ def read(usual: MutantCluster, mutation: str) -> MutantResult | None:
 
 
 def _rules(plan: Plan, view: ClusterView) -> Counter[str]:
-    books = [as_book(part, view, "plan") for part in _procedures(plan) if part.steps]
+    parts = [plan]
+    if (plan.procedure, plan.verb) == ("documented", "replace"):  # two procedures for lint: a removal, an addition
+        entries = (at for at, step in enumerate(plan.steps) if isinstance(step, CheckDirectory | CheckStatus | Label))
+        middle = next(entries, len(plan.steps))
+        out, into = plan.steps[:middle], plan.steps[middle:]
+        parts = [replace(plan, verb="remove", new=None, steps=out), replace(plan, verb="add", old=None, steps=into)]
+    books = [as_book(part, view, "plan") for part in parts if part.steps]
     return Counter(finding.rule for book in books for finding in lint.lint(book, view))
-
-
-def _procedures(plan: Plan) -> tuple[Plan, ...]:
-    """What lint reads: the documented replacement is two procedures, a removal and an addition."""
-    if plan.procedure != "documented" or plan.verb != "replace":
-        return (plan,)
-    entries = (at for at, step in enumerate(plan.steps) if isinstance(step, CheckDirectory | CheckStatus | Label))
-    middle = next(entries, len(plan.steps))
-    out, into = plan.steps[:middle], plan.steps[middle:]
-    return replace(plan, verb="remove", new=None, steps=out), replace(plan, verb="add", old=None, steps=into)
 
 
 Tell = Callable[[tuple[MutantResult, ...], int], None]
