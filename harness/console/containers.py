@@ -66,20 +66,16 @@ class Containers:
             for one in found.get("volumeMounts") or []
             if (path := volumes.get(one["name"])) is not None
         ]
-        own = self._files_of(name, state.get("restartCount", 0))
+        if (life := (name, state.get("restartCount", 0))) not in self._own:
+            self._own[life] = self.nodes.new_files()
         variables = {one["name"]: one["value"] for one in found.get("env") or [] if "valueFrom" not in one}
         variables |= {"POD_IP": pod["status"].get("podIP", ""), "POD_NAME": name}
-        return self._shell(machine.name, Files(own, mounts), variables)
+        return self._shell(machine.name, Files(self._own[life], mounts), variables)
 
     def printed(self, pod: str) -> list[str]:
         """What the start script of an ovn-central container has said; others are silent."""
         container = self._cluster.machines.containers.get(pod)
         return list(container.printed) if container is not None else []
-
-    def _files_of(self, pod: str, restarts: int) -> Tree:
-        if (pod, restarts) not in self._own:
-            self._own[pod, restarts] = self.nodes.new_files()
-        return self._own[pod, restarts]
 
     def on(self, node: str) -> Shell:
         """A shell on the node itself. Raises :class:`NotRunning` as ssh does."""

@@ -88,7 +88,10 @@ class Events:
         pod = "Pod", first.removesuffix(":")
         match event.kind:
             case "Created":
-                kind, owner = self._owner(first)
+                known = self._cluster.pods.get(first)
+                kind, owner = (
+                    ("ReplicaSet", first.rpartition("-")[0]) if known is None else (known.owner_kind, known.owner)
+                )
                 if not owner:
                     return None
                 return Told((kind, owner), "SuccessfulCreate", f"Created pod: {first}", f"{kind.lower()}-controller")
@@ -111,10 +114,6 @@ class Events:
             reason, message, warning = _OF_PODS[event.kind]
             return Told(pod, reason, message or rest, "kubelet", warning)
         return None
-
-    def _owner(self, pod: str) -> tuple[str, str]:
-        known = self._cluster.pods.get(pod)
-        return (known.owner_kind, known.owner) if known is not None else ("ReplicaSet", pod.rpartition("-")[0])
 
 
 _APPS = ("Deployment", "ReplicaSet", "DaemonSet")

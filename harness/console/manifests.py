@@ -6,7 +6,7 @@ from collections.abc import Iterator, Mapping
 
 from fake_kube.cluster import Cluster
 from fake_kube.deployment import REVISION
-from fake_kube.objects import HASH_LABEL, REVISION_LABEL, Node, Object, ReplicaSet, moment, reference, stamp, uid
+from fake_kube.objects import HASH_LABEL, REVISION_LABEL, Object, ReplicaSet, moment, reference, stamp, uid
 from harness.console.times import Times
 
 LAST_APPLIED = "kubectl.kubernetes.io/last-applied-configuration"
@@ -92,12 +92,9 @@ class Manifests:
         """Kubelets renew theirs every ten seconds."""
         for one in self._kube.nodes.values():
             meta = self._meta("Lease", one.name, 0.0) | {"namespace": "kube-node-lease"}
-            renewed = self._kube.now() // 10 * 10 if one.alive else max(_changed(one) - 40.0, 0.0)
+            renewed = self._kube.now() // 10 * 10
+            if not one.alive:  # 40 s before it ceased to be Ready
+                renewed = max(moment(one.item["status"]["conditions"][-1]["lastTransitionTime"]) - 40.0, 0.0)
             when = self._times.stamp(renewed).replace("Z", ".000000Z")
             spec = {"holderIdentity": one.name, "leaseDurationSeconds": 40, "renewTime": when}
             yield {"apiVersion": "coordination.k8s.io/v1", "kind": "Lease", "metadata": meta, "spec": spec}
-
-
-def _changed(node: Node) -> float:
-    """When it became Ready, or ceased to be."""
-    return moment(node.item["status"]["conditions"][-1]["lastTransitionTime"])

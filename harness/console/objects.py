@@ -100,22 +100,18 @@ class Objects:
             if not only or resource in only:
                 self._follow(resource, {key_of(item): item for item in make()})
         for budget in self._store.list(resources.BUDGETS.kind):
-            self._count(budget)
+            seen = {"observedGeneration": budget["metadata"]["generation"]}
+            before, status = budget.get("status", {}), budgets.status(self._kube, budget) | seen
+            if not status.items() <= before.items():
+                is_free = status["disruptionsAllowed"] > 0
+                said = str(is_free), stamp(self._kube.now()), "SufficientPods" if is_free else "InsufficientPods", ""
+                conditions = [templates.condition(before, "DisruptionAllowed", *said) | seen]
+                self._store.put({**budget, "status": {**status, "conditions": conditions}})
         if self.version != self._told:
             kinds = [resource.kind for resource in self.watched]
             self.news += sum(change.item["kind"] in kinds for change in self.since(self._told))
             self._told = self.version
             self._wake()
-
-    def _count(self, budget: Object) -> None:
-        """Write its status, if that is another one now."""
-        seen = {"observedGeneration": budget["metadata"]["generation"]}
-        status: Object = budgets.status(self._kube, budget) | seen
-        if not status.items() <= budget.get("status", {}).items():
-            is_free = status["disruptionsAllowed"] > 0
-            said = str(is_free), stamp(self._kube.now()), "SufficientPods" if is_free else "InsufficientPods", ""
-            status["conditions"] = [templates.condition(budget.get("status", {}), "DisruptionAllowed", *said) | seen]
-            self._store.put({**budget, "status": status})
 
     def _wake(self) -> None:
         """All who wait for changes."""

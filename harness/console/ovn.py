@@ -158,7 +158,12 @@ class Ovn:
     def _other(self, call: Call, target: str, words: list[str]) -> int | None:
         """The exit code of what is no server of the cluster."""
         if posixpath.basename(target).startswith("ovn-northd"):
-            return self._northd(call, words)
+            if words != ["status"]:
+                raise Unknown(f"ovn-appctl -t ovn-northd {' '.join(words)}: not in this lab")
+            pods = (pod for pod in self._cluster.kube.pods_of(CENTRAL) if pod.node == self._machine.name)
+            active = any(pod.labels.get("ovn-northd-leader") == "true" for pod in pods)
+            call.say(f"Status: {'active' if active else 'standby'}\n")
+            return 0
         if call.words == RESET:
             return 0
         if not target and words == ["version"]:
@@ -177,14 +182,6 @@ class Ovn:
         control.server.exit()
         files.remove(control.pid)
         files.remove(target)
-        return 0
-
-    def _northd(self, call: Call, words: list[str]) -> int:
-        if words != ["status"]:
-            raise Unknown(f"ovn-appctl -t ovn-northd {' '.join(words)}: not in this lab")
-        pods = (pod for pod in self._cluster.kube.pods_of(CENTRAL) if pod.node == self._machine.name)
-        active = any(pod.labels.get("ovn-northd-leader") == "true" for pod in pods)
-        call.say(f"Status: {'active' if active else 'standby'}\n")
         return 0
 
     def _asked(self, database: Database, server: Process, words: list[str]) -> tuple[int, str]:
@@ -238,15 +235,21 @@ class Ovn:
 
     async def _ctl(self, call: Call) -> int:
         database = Database.NB if call.name == "ovn-nbctl" else Database.SB
-        options, words = _long_options(call.words)
+        options = dict(word[2:].partition("=")[::2] for word in call.words if word.startswith("--"))
+        words = [word for word in call.words if not word.startswith("--")]
         where = options.get("db") or f"unix:/var/run/ovn/ovn{database}_db.sock"
         server = self._server_at(database, where, anyone="no-leader-only" in options)
         if server is None:
             return call.fail(f"{where}: database connection failed ()")
         if words[:1] in (["get-connection"], ["get-ssl"]):
             call.say(f'read-write role="" ptcp:{database.client_port}:[::]\n' if words[0][4] == "c" else "")
+        elif words == ["show"] and database is Database.NB:
+            call.say("".join(f"switch {uid('switch', name)} ({name})\n" for name in ("join", "ovn-default")))
+            call.say(f"router {uid('router')} (ovn-cluster)\n")
         elif words == ["show"]:
-            call.say(self._switches() if database is Database.NB else self._chassis())
+            for name, host, address in self._known_chassis():
+                call.say(f'Chassis "{name}"\n    hostname: {host}\n')
+                call.say(f'    Encap geneve\n        ip: "{address}"\n        options: {{csum="true"}}\n')
         elif database is Database.SB and words[:1] == ["find"] and {"bare", "columns"} & {*options}:
             wanted = [word.replace('"', "") for word in words[1:]]
             form = "{}\n" if "bare" in options else 'name                : "{}"\n'
@@ -273,22 +276,10 @@ class Ovn:
         servers = [one.server(database) for one in machines]
         return next((s for s in servers if s is not None and not s.paused and (s.is_leader or anyone)), None)
 
-    def _switches(self) -> str:
-        names = {name: uid("switch", name) for name in ("join", "ovn-default")}
-        lines = [f"switch {number} ({name})" for name, number in names.items()]
-        return "\n".join([*lines, f"router {uid('router')} (ovn-cluster)", ""])
-
     def _known_chassis(self) -> list[tuple[str, str, str]]:
         """Name, host and address of each."""
         all_of_them = [(uid("chassis", one.name), one.name, one.address) for one in self._cluster.kube.nodes.values()]
         return [one for one in all_of_them if one[0] not in self._without]
-
-    def _chassis(self) -> str:
-        found = []
-        for name, host, address in self._known_chassis():
-            encap = f'    Encap geneve\n        ip: "{address}"\n        options: {{csum="true"}}\n'
-            found.append(f'Chassis "{name}"\n    hostname: {host}\n{encap}')
-        return "".join(found)
 
     # -- ovsdb-tool -------------------------------------------------------------------------------------------------
 
@@ -374,11 +365,6 @@ _ELSEWHERE = re.compile(
     r"|tlog-.*)"
 )
 """Commands that real servers have and simulated ones do not (``ovs-appctl list-commands``, 3.1.0)."""
-
-
-def _long_options(words: list[str]) -> tuple[dict[str, str], list[str]]:
-    options = dict(word[2:].partition("=")[::2] for word in words if word.startswith("--"))
-    return options, [word for word in words if not word.startswith("--")]
 
 
 def _content(call: Call, path: str) -> Content:

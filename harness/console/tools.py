@@ -81,16 +81,13 @@ async def ls(call: Call) -> int:
             if len(paths) > 1:
                 call.say(f"{path}:\n")
         for name in names:
-            call.say(f"{_long(call, path, name)}{name}\n" if "l" in options else f"{name}\n")
+            whole = path if path == name else posixpath.join(path, name)
+            if "l" in options and files.is_folder(whole):
+                call.say("drwxr-xr-x 2 nobody nogroup     4096 ")
+            elif "l" in options:
+                call.say(f"-rw-r----- 1 nobody nogroup {len(as_bytes(files.read(whole))):8} ")
+            call.say(f"{name}\n")
     return code
-
-
-def _long(call: Call, folder: str, name: str) -> str:
-    path = folder if folder == name else posixpath.join(folder, name)
-    if call.shell.files.is_folder(path):
-        return "drwxr-xr-x 2 nobody nogroup     4096 "
-    size = len(as_bytes(call.shell.files.read(path)))
-    return f"-rw-r----- 1 nobody nogroup {size:8} "
 
 
 async def cat(call: Call) -> int:

@@ -8,6 +8,7 @@ import ssl
 import urllib.error
 import urllib.request
 from collections.abc import Mapping
+from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
@@ -26,23 +27,18 @@ def running(environment: Mapping[str, str]) -> Path:
     own = environment.get("OVNSWAP_LAB")
     if own and (Path(own) / ABOUT).is_file():
         return Path(own)
-    found = [path for path in sorted(folders().glob("*")) if _lives(path)]
+    found = []
+    for path in sorted(folders().glob("*")):
+        if path.name.isdecimal() and (path / ABOUT).is_file():
+            with suppress(OSError):  # its process has ended
+                os.kill(int(path.name), 0)
+                found.append(path)
     if len(found) == 1:
         return found[0]
     if not found:
         raise BadInput("no lab is running", todo="ovnswap lab")
     numbers = ", ".join(path.name for path in found)
     raise BadInput(f"{len(found)} labs are running: {numbers}", todo=f"OVNSWAP_LAB={found[-1]} ovnswap lab status")
-
-
-def _lives(path: Path) -> bool:
-    if not path.name.isdecimal() or not (path / ABOUT).is_file():
-        return False
-    try:
-        os.kill(int(path.name), 0)
-    except OSError:
-        return False
-    return True
 
 
 def ask(folder: Path, what: str, question: Mapping[str, Any]) -> Any:

@@ -326,8 +326,9 @@ class ApiServer(Changes):
         self.access.check(request[_USER], act)
         if about.part == "exec" and self.cluster.spec.versions.kubernetes >= (1, 35):  # also by WebSocket (KEP-4006)
             self.access.check(request[_USER], act._replace(verb="create"))
-        if about.namespace == SHELLS_OF_NODES and about.name and not about.part:
-            return web.json_response(_node_shell(about.name))
+        if about.namespace == SHELLS_OF_NODES and about.name and not about.part:  # kubectl looks at it before an exec
+            pod = {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": about.name, "namespace": SHELLS_OF_NODES}}
+            return web.json_response(pod | {"spec": {"containers": [{"name": "node"}]}, "status": {"phase": "Running"}})
         if about.part == "exec":
             return await self._exec(request, about, wanted)
         if about.part == "log":
@@ -503,13 +504,6 @@ async def _body(request: web.Request) -> Any:
         return {} if text in (b"", b"null") else decoded(text)
     except ValueError as error:
         raise answers.bad(f"the body of the request can't be read: {error}") from None
-
-
-def _node_shell(node: str) -> Object:
-    """What kubectl looks at before it runs something."""
-    meta = {"name": node, "namespace": SHELLS_OF_NODES}
-    spec = {"containers": [{"name": "node"}]}
-    return {"apiVersion": "v1", "kind": "Pod", "metadata": meta, "spec": spec, "status": {"phase": "Running"}}
 
 
 def _act(request: web.Request, about: Target, wanted: Wanted) -> Act:

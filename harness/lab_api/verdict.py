@@ -61,32 +61,20 @@ def by_programs(asked: Sequence[Asked]) -> list[Line]:
 def lines(judged: Judged, typed: Sequence[Line], asked: Sequence[Line] = ()) -> list[str]:
     """The verdict, as the last thing on the screen. ``asked``: changes of :func:`by_programs`."""
     seconds = judged.history.stopped - judged.history.started
+    causes = [(one, "typed") for one in typed if not one.reads]
     changes = f", {len(asked)} change{'s' * (len(asked) > 1)} by programs" if asked else ""
-    found = [f"{judged.recording.verdict}: {_count(typed)}{changes}; {seconds:.0f} cluster seconds"]
-    found += _stalls(judged, typed, asked)
-    found += client_lines(judged.history, judged.end)
-    worst = ", ".join(f"{name} {margin(value)}" for name, value in judged.lowest.items())
-    found += [f"worst:   servers that could still have failed at the worst moment seen: {worst}"]
-    return found + end_lines(judged.end)
-
-
-def _count(typed: Sequence[Line]) -> str:
-    changes = sum(not one.reads for one in typed)
-    commands = "1 command" if len(typed) == 1 else f"{len(typed)} commands"
-    return f"{commands} typed, {changes} of which may change something"
-
-
-def _stalls(judged: Judged, typed: Sequence[Line], asked: Sequence[Line]) -> list[str]:
-    """When nobody could write, and the last change that somebody typed, or a program asked for, before that. What
-    happened to the machines is no change of theirs."""
-    found = []
-    causes = [(one, "typed") for one in typed if not one.reads] + [(one, "asked") for one in asked]
-    for database in DATABASES:
+    count = f"{len(typed)} command{'s' * (len(typed) != 1)} typed, {len(causes)} of which may change something"
+    found = [f"{judged.recording.verdict}: {count}{changes}; {seconds:.0f} cluster seconds"]
+    causes += [(one, "asked") for one in asked]
+    for database in DATABASES:  # when nobody could write, and the last change of a person or a program before that
         for began, ended in judged.history.stalls(database, STALL):
             last = max((cause for cause in causes if cause[0].at <= began + 1), default=None)
             cause = f"; {last[1]} before: {short(last[0].text)}" if last is not None else ""
             found.append(f"STALL:   {database} took no writes for {ended - began:.0f} s, from {clock(began)} on{cause}")
-    return found
+    found += client_lines(judged.history, judged.end)
+    worst = ", ".join(f"{name} {margin(value)}" for name, value in judged.lowest.items())
+    found += [f"worst:   servers that could still have failed at the worst moment seen: {worst}"]
+    return found + end_lines(judged.end)
 
 
 def page(judged: Judged, typed: Sequence[Line], where: str, command: str) -> Page:
