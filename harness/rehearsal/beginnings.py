@@ -73,33 +73,22 @@ def begin(lab: LabExecutor, spec: ClusterSpec) -> None:
             raise BadInput(f"--begin {one.name}@{node}: there is no node {node}", todo=todo)
         if missing := sorted(kind.value for kind in one.kinds - lab.faults):
             raise BadInput(f"--begin {one.name}@{node}: {lab.name} can't do {', '.join(missing)} here")
-    _write(lab)
-    if any(one.prepares is not None for one, _ in chosen):
-        _prepare(lab, chosen)
-    for one, node in chosen:
-        _happen(lab, one, node)
-    ends = [one.lasts / 2 for one, _ in chosen if one.lasts]
-    lab.sleep(min([SETTLES, *ends]))
-
-
-def _write(lab: LabExecutor) -> None:
-    """Rows that can be lost."""
-    client = lab.client()
+    client = lab.client()  # writes rows that can be lost
     client.start()
     with suppress(WaitTimeout):
         lab.wait(lambda: len(client.history().acknowledged(Database.SB)) >= ROWS, SETTLES, "rows in sb")
     client.stop()
-
-
-def _prepare(lab: LabExecutor, chosen: list[tuple[NamedFault, str]]) -> None:
-    """Move the leadership and write something, so that old copies of files differ from what is there now."""
+    if copies := [Fault(one.prepares, (node,)) for one, node in chosen if one.prepares is not None]:
+        for fault in copies:
+            lab.inject(fault)
+        for database in DATABASES:  # another leader, so that old copies of files differ from what is there now
+            if (pair := lab.view().leader(database)) is not None:
+                lab.move_leadership(database, pair[0])
+        lab.wait(lambda: not health.all_problems(lab.view()), 2 * SETTLES, "leadership to move")
     for one, node in chosen:
-        if one.prepares is not None:
-            lab.inject(Fault(one.prepares, (node,)))
-    for database in DATABASES:
-        if (pair := lab.view().leader(database)) is not None:
-            lab.move_leadership(database, pair[0])
-    lab.wait(lambda: not health.all_problems(lab.view()), 2 * SETTLES, "leadership to move")
+        _happen(lab, one, node)
+    ends = [one.lasts / 2 for one, _ in chosen if one.lasts]
+    lab.sleep(min([SETTLES, *ends]))
 
 
 def _happen(lab: LabExecutor, one: NamedFault, node: str) -> None:

@@ -21,7 +21,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from contextlib import closing
 from dataclasses import replace
-from functools import cache
+from itertools import product
 
 from harness.cluster.faults import PROPERTIES
 from harness.cluster.spec import ClusterSpec
@@ -34,7 +34,7 @@ from harness.rehearsal.fault_context import OUT, FaultContext
 from harness.rehearsal.lab_setup import opened
 from harness.rehearsal.single_run import RunSummary, Verdict
 from harness.rehearsal.statistics import broken_by, kind_of
-from harness.steps import AwaitInOrder, ListPods, ResumeRollout
+from harness.steps import AwaitInOrder, ListPods, ResumeRollout, Step
 
 LOOKS = Plan("control", "look", None, None, (ListPods(),), order="nothing is changed")
 SCHEDULES: tuple[tuple[int | None, bool], ...] = ((None, False), (None, True), (1, False), (1, True))
@@ -91,8 +91,12 @@ class Controls:
         if trouble.hands is not None:
             if all(BESIDE in reason for reason in summary.reasons):
                 return f"{hit.trouble} kicks a member while a kick is under way, which nobody can foresee"
-            settled = _settled(replace(case, hits=()), paused=trouble.hands is fault_catalogue.OperatorFault.HOLDS)
-            late = (moment.over or hit.step > settled) and trouble.hands in AFTERWARDS
+            steps = _steps(replace(case, hits=()))
+            if trouble.hands is fault_catalogue.OperatorFault.HOLDS:  # the step before the rollout is let go for good
+                settled = [number for number, step in enumerate(steps) if isinstance(step, ResumeRollout)]
+            else:  # the step that sees ovn-central in order for the last time
+                settled = [number for number, step in enumerate(steps, 1) if isinstance(step, AwaitInOrder)]
+            late = (moment.over or hit.step > max(settled, default=len(steps))) and trouble.hands in AFTERWARDS
             return f"{hit.trouble} comes when the members are changed, and would do the same later" if late else ""
         forgets = any(PROPERTIES[kind].forgets for kind in trouble.kinds)
         recovers = case.wanted.verb == "recover" and forgets
@@ -106,7 +110,8 @@ class Controls:
         # With such an old file the server can't join the cluster of today, as if it had none.
         is_useless = hit.node in (case.newcomer, "newcomer") or recovers
         same = "wipe" if hit.trouble == "stale-disk" and is_useless else hit.trouble
-        if self._is_as_bad(summary, moment, _at_rest(case.spec, size), same):
+        at_rest = replace(case.spec, members=size, spares=0, nodes=(), ids=(), down=(), files=(), begin=())
+        if self._is_as_bad(summary, moment, at_rest, same):
             what = hit.trouble if same == hit.trouble else f"{hit.trouble} (empty, so like {same})"
             return f"{what} does the same to {size} members at rest, without a procedure"
         # Where it has begun in trouble, it could spare less. A lost majority would excuse everything.
@@ -125,14 +130,16 @@ class Controls:
     def _as_bad_afterwards(self, summary: RunSummary) -> bool:
         """Whether the run ends as badly if the same fault comes after the last step."""
         calm = replace(summary.case, hits=())
-        hit = replace(summary.case.hits[0], step=_length(calm), position=Position.AFTER)
+        hit = replace(summary.case.hits[0], step=len(_steps(calm)), position=Position.AFTER)
         control = self._afterwards.get(case := replace(calm, hits=(hit,)))
         if control is None:
             control = self._afterwards[case] = self._run(case)
         return control.bad and as_bad(summary, control)
 
     def _controls(self, spec: ClusterSpec, trouble: str) -> Iterator[Control]:
-        known, left = self._known.setdefault((spec, trouble), ([], _cases(spec, trouble)))
+        each = product(SCHEDULES if spec.members > 1 else SCHEDULES[::2], spec.node_names())
+        cases = [case_at_rest(spec, trouble, node, seed=seed, moved=moved) for (seed, moved), node in each]
+        known, left = self._known.setdefault((spec, trouble), ([], cases))
         yield from [*known]
         while left:
             summary = self._run(left[0])  # one that is broken off stays there, for the next time
@@ -143,31 +150,9 @@ class Controls:
                 yield known[-1]
 
 
-@cache
-def _length(case: Case) -> int:
-    """The number of steps of its plan."""
+def _steps(case: Case) -> tuple[Step, ...]:
     with closing(opened(case)) as lab:
-        return len(make(case.wanted, lab.view(), lab.files).steps)
-
-
-@cache
-def _settled(case: Case, *, paused: bool = False) -> int:
-    """The number of the step that sees ovn-central in order for the last time; for ``paused``, of the last one before
-    the rollout is let go for good."""
-    with closing(opened(case)) as lab:
-        steps = make(case.wanted, lab.view(), lab.files).steps
-    if paused:
-        return max((number for number, step in enumerate(steps) if isinstance(step, ResumeRollout)), default=len(steps))
-    return max((number for number, step in enumerate(steps, 1) if isinstance(step, AwaitInOrder)), default=len(steps))
-
-
-def _cases(spec: ClusterSpec, trouble: str) -> list[Case]:
-    schedules = SCHEDULES if spec.members > 1 else SCHEDULES[::2]
-    return [
-        case_at_rest(spec, trouble, node, seed=seed, moved=moved)
-        for seed, moved in schedules
-        for node in spec.node_names()
-    ]
+        return make(case.wanted, lab.view(), lab.files).steps
 
 
 def case_at_rest(spec: ClusterSpec, trouble: str, node: str, *, seed: int | None = None, moved: bool = False) -> Case:
@@ -201,8 +186,3 @@ def as_bad(summary: RunSummary, control: RunSummary) -> bool:
     broken = {*broken_by(control), Verdict.STUCK.value}
     broken |= {follows for one in broken for follows in FOLLOWS.get(one, ())}
     return set(broken_by(summary)) <= broken and kind_of(summary.reasons[0]) in told
-
-
-def _at_rest(spec: ClusterSpec, size: int) -> ClusterSpec:
-    """``spec`` with ``size`` members and no spare nodes; names and files of a real cluster are left out."""
-    return replace(spec, members=size, spares=0, nodes=(), ids=(), down=(), files=(), begin=())

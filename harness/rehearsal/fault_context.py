@@ -27,11 +27,6 @@ def fault_context(view: ClusterView, node: str, *, over: bool = False) -> FaultC
     running = min(
         len(health.running_hosts(view, database) & set(health.member_hosts(view, database))) for database in DATABASES
     )
-    return FaultContext(running, _role(view, node) if node else "", bool(node) and first_listed(view) == node, over)
-
-
-def _role(view: ClusterView, node: str) -> str:
     told = [status for database in DATABASES for name, status in view.statuses(database) if name == node]
-    if any(status.is_leader for status in told):
-        return LEADER
-    return MEMBER if any(status.is_member for status in told) else OUT
+    role = LEADER if any(one.is_leader for one in told) else MEMBER if any(one.is_member for one in told) else OUT
+    return FaultContext(running, role if node else "", bool(node) and first_listed(view) == node, over)

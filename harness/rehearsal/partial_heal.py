@@ -92,8 +92,5 @@ def _waits_for(view: ClusterView, left: Sequence[str], newcomer: str, words: str
     if "membership change pending" in words and newcomer in left:
         return newcomer
     addresses = mentioned(words)
-    return next((node.name for node in nodes if _named(node.name, words) or node.address in addresses), "")
-
-
-def _named(name: str, words: str) -> bool:
-    return re.search(rf"(?<![\w.-]){re.escape(name)}(?![\w-]|\.\d)", words) is not None
+    named = [node for node in nodes if re.search(rf"(?<![\w.-]){re.escape(node.name)}(?![\w-]|\.\d)", words)]
+    return next((node.name for node in nodes if node in named or node.address in addresses), "")

@@ -220,7 +220,9 @@ class RehearsalRun:
 
     def _retry(self) -> None:
         for attempt in range(MAX_RETRIES):
-            if self._ends[-1] == "done" or self._has_two_leaders_of_a_term():
+            # No command mends two leaders of a term: both send the same servers different entries for ever.
+            has_two_leaders = any(one.invariant == "S1" for one in self._oracle.observer.monitor.violations)
+            if self._ends[-1] == "done" or has_two_leaders:
                 return
             self._lab.sleep(RETRY_DELAY)
             if attempt == 1:
@@ -241,10 +243,6 @@ class RehearsalRun:
                     self._retry()
                     self._converges()
                     return
-
-    def _has_two_leaders_of_a_term(self) -> bool:
-        """No command mends that: both send the same servers different entries for ever, without a pause."""
-        return any(one.invariant == "S1" for one in self._oracle.observer.monitor.violations)
 
     def _quiesce(self) -> None:
         """Faults are over: wait until everything is in order, or the time for it is up."""
@@ -313,7 +311,9 @@ class RehearsalRun:
             without=self._timeline.without,
             lowest=self._timeline.lowest,
             story=self._story() if tell or verdict in BAD else (),
-            digest=self._digest(self._history),
+            digest=hashlib.sha256(repr((self._tape.taken, self._story(), self._history.writes)).encode()).hexdigest()[
+                :16
+            ],
             cpu=time.process_time() - began,
             broken=tuple(self._injector.monitor.broken),
             moments=self._injector.moments,
@@ -324,9 +324,6 @@ class RehearsalRun:
     def _story(self) -> tuple[tuple[float, str], ...]:
         told = getattr(self._lab, "told", None)
         return tuple(sorted([*self._timeline.story, *(told() if told is not None else ())], key=lambda one: one[0]))
-
-    def _digest(self, history: History) -> str:
-        return hashlib.sha256(repr((self._tape.taken, self._story(), history.writes)).encode()).hexdigest()[:16]
 
 
 def affected_nodes(case: Case) -> tuple[str, ...]:

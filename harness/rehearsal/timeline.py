@@ -59,11 +59,8 @@ class Timeline:
             self._recorder.observe(view)
         self._observer.look(view)
         for database in DATABASES:
-            self._leader(view, database)
-
-    def _leader(self, view: ClusterView, database: Database) -> None:
-        pair = view.leader(database)
-        leader = pair[0] if pair is not None else None
-        if database in self._leaders and leader != self._leaders[database]:
-            self.happened(view.at, f"{database}: {leader or 'nobody'} leads", Kind.RAFT)
-        self._leaders[database] = leader
+            pair = view.leader(database)
+            leader = pair[0] if pair is not None else None
+            if database in self._leaders and leader != self._leaders[database]:
+                self.happened(view.at, f"{database}: {leader or 'nobody'} leads", Kind.RAFT)
+            self._leaders[database] = leader

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from contextlib import suppress
 from dataclasses import replace
 from enum import Enum
 
@@ -100,7 +101,8 @@ class Oracle:
         # Healed nodes have to come to order unless a disk was lost, also if the operator's command was refused.
         demanded = bool(self.left) and not self.world.forgetful and bool(partial_heal.problems(end.view, self.left))
         # Half-way a plan that is granted has to go on.
-        demanded |= self._changed and self._case.wanted.given is None and _is_granted(plan)
+        with suppress(BadInput):
+            demanded |= self._changed and self._case.wanted.given is None and not plan().refusals
         if self._last == "refused" and spare >= 0 and not demanded:  # the reason says what to do
             half = f" (left half done: both databases have a majority, and can spare {spare})" * self._changed
             return Verdict.REFUSED, (self.reason + half,)
@@ -150,7 +152,7 @@ class Oracle:
             if given and not begun and step.blocked(view) is not None:
                 return ""
             begun = True
-            if not (given and _taken_back(step, steps[number:], view)):
+            if not (given and any(step.undo(view) in later.commands(view) for later in steps[number:])):
                 return step.title
         return ""
 
@@ -167,19 +169,6 @@ class Oracle:
         end = end_state(self._lab, history, frozenset(expected), self._gone, self._before)
         rows = {asked: rows for asked, rows in end.rows.items() if asked[1] not in self.left}
         return replace(end, view=partial_heal.seen(end.view, self.left), rows=rows)
-
-
-def _is_granted(plan: Callable[[], Plan]) -> bool:
-    try:
-        return not plan().refusals
-    except BadInput:
-        return False
-
-
-def _taken_back(step: Step, later: Sequence[Step], view: ClusterView) -> bool:
-    """Whether a later step undoes ``step``, so that its effect is missing when all is done."""
-    undo = step.undo(view)
-    return any(undo in one.commands(view) for one in later)
 
 
 def _addresses(view: ClusterView, names: Sequence[str]) -> list[str]:

@@ -91,7 +91,15 @@ def load(directory: Path) -> tuple[Entry, ...]:
 def read(path: Path) -> Entry:
     """One file. Raises :class:`BadInput`."""
     try:
-        return _entry(path.stem, json.loads(path.read_text(encoding="utf-8")))
+        data = json.loads(path.read_text(encoding="utf-8"))
+        _known(data, _ENTRY, "an entry")
+        if data["format"] != FORMAT:
+            raise ValueError(f"format {data['format']!r}; this ovnswap reads {FORMAT}")
+        sources, replays = tuple(data["sources"]), tuple(_replay(one) for one in data.get("replays", ()))
+        why = data.get("why", "")
+        if not sources or bool(replays) == bool(why):
+            raise ValueError("it needs sources, and either replays or a reason why there are none")
+        return Entry(path.stem, data["title"], sources, data["foundBy"], replays, why)
     except (ValueError, KeyError, TypeError, AttributeError) as error:
         seen = f"the field {error} is missing" if isinstance(error, KeyError) else error
         raise BadInput(f"{path}: {seen}", todo="scenarios/corpus/README.md has the format") from None
@@ -103,17 +111,6 @@ def _known(given: Mapping[str, Any], known: set[str], what: str) -> None:
     strange = sorted(set(given) - known)
     if strange:
         raise ValueError(f"{what} has no field {strange[0]!r}")
-
-
-def _entry(name: str, data: dict[str, Any]) -> Entry:
-    _known(data, _ENTRY, "an entry")
-    if data["format"] != FORMAT:
-        raise ValueError(f"format {data['format']!r}; this ovnswap reads {FORMAT}")
-    sources, replays = tuple(data["sources"]), tuple(_replay(one) for one in data.get("replays", ()))
-    why = data.get("why", "")
-    if not sources or bool(replays) == bool(why):
-        raise ValueError("it needs sources, and either replays or a reason why there are none")
-    return Entry(name, data["title"], sources, data["foundBy"], replays, why)
 
 
 def _replay(data: dict[str, Any]) -> Replay:
@@ -136,8 +133,14 @@ def _try(data: Mapping[str, Any], procedure: str) -> Try:
         raise ValueError(f"ends {ends}")
     wanted = Wanted(procedure, data["verb"], data["node"], data.get("with", ""), values.get("acceptStall", False))
     cluster = spec(data.get("cluster", {}))
+    if "steps" in values:  # that somebody typed, in their order
+        targets = {node: Target(node, cluster.address(node)) for node in (wanted.node, wanted.spare) if node}
+        old = targets[wanted.node] if wanted.verb != "add" else None
+        new = targets.get(wanted.spare) or (targets[wanted.node] if wanted.verb == "add" else None)
+        steps = tuple(from_dict(step) for step in values["steps"])
+        wanted = replace(wanted, given=Plan("typed by hand", wanted.verb, old, new, steps))
     case = Case(
-        wanted=replace(wanted, given=_typed(wanted, values["steps"], cluster)) if "steps" in values else wanted,
+        wanted=wanted,
         spec=cluster,
         hits=tuple(PlannedFault.parse(text) for text in values.get("faults", ())),
         seed=values.get("seed"),
@@ -146,14 +149,6 @@ def _try(data: Mapping[str, Any], procedure: str) -> Try:
         moved=values.get("moved", False),
     )
     return Try(procedure, case, ends, own.get("says", ""))
-
-
-def _typed(wanted: Wanted, steps: list[dict[str, Any]], cluster: ClusterSpec) -> Plan:
-    """Steps that somebody typed, in their order."""
-    targets = {node: Target(node, cluster.address(node)) for node in (wanted.node, wanted.spare) if node}
-    old = targets[wanted.node] if wanted.verb != "add" else None
-    new = targets.get(wanted.spare) or (targets[wanted.node] if wanted.verb == "add" else None)
-    return Plan("typed by hand", wanted.verb, old, new, tuple(from_dict(step) for step in steps))
 
 
 def spec(data: Mapping[str, Any]) -> ClusterSpec:

@@ -99,13 +99,9 @@ class AllPairs:
     def __iter__(self) -> Iterator[Case]:
         for index in shuffled(len(self)):
             pair, number = divmod(index, len(self._sources))
-            yield _nth(replace(self._case, hits=self._both(pair)), number, self._sources[number])
-
-    def _both(self, pair: int) -> tuple[PlannedFault, PlannedFault]:
-        """The two faults of pair number ``pair``: the second fault is number n, and n(n-1)/2 pairs have a smaller
-        second."""
-        second = (1 + isqrt(1 + 8 * pair)) // 2
-        return self._hits[pair - comb(second, 2)], self._hits[second]
+            second = (1 + isqrt(1 + 8 * pair)) // 2  # if it is fault n, n(n-1)/2 pairs have a smaller second fault
+            hits = self._hits[pair - comb(second, 2)], self._hits[second]
+            yield _nth(replace(self._case, hits=hits), number, self._sources[number])
 
 
 def all_pairs(

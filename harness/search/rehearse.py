@@ -12,7 +12,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from concurrent.futures import Executor
 from contextlib import AbstractContextManager, closing, nullcontext, suppress
 from dataclasses import dataclass, field, replace
-from itertools import islice
+from itertools import islice, takewhile
 
 from harness import executors
 from harness.cluster import ClusterView
@@ -220,7 +220,11 @@ def rehearse(
     Raises :class:`harness.errors.BadInput` for what does not fit together, and :class:`harness.errors.PlanStale` for a
     plan that is for another cluster.
     """
-    _check_options({"runs": runs, "seconds": seconds, "schedules": schedules, "jobs": jobs}, pairs)
+    for name, number in {"runs": runs, "seconds": seconds, "schedules": schedules, "jobs": jobs}.items():
+        if number is not None and not number > 0:
+            raise BadInput(f"{name}={number!r}: must be more than 0", todo=f"leave {name} out for the default")
+    if pairs not in ("", *fault_plans.PAIRS):
+        raise BadInput(f"pairs={pairs!r}: no such way to try two faults", todo=f"choose from {fault_plans.PAIRS}")
     wanted = wanted_by(plan)
     asked = Request(
         case=Case(wanted, cluster or ClusterSpec(), seed=seed),
@@ -244,14 +248,6 @@ def rehearse(
         stale.todo = "cluster=ClusterSpec(...) makes a lab like that cluster: its members, spares, nodes and versions"
         raise
     return carry_out(asked, digest, prepare(asked, watcher), Stop(), watcher)
-
-
-def _check_options(numbers: Mapping[str, float | None], pairs: str) -> None:
-    for name, number in numbers.items():
-        if number is not None and not number > 0:
-            raise BadInput(f"{name}={number!r}: must be more than 0", todo=f"leave {name} out for the default")
-    if pairs not in ("", *fault_plans.PAIRS):
-        raise BadInput(f"pairs={pairs!r}: no such way to try two faults", todo=f"choose from {fault_plans.PAIRS}")
 
 
 class _Calling(Watcher):
@@ -331,7 +327,9 @@ def carry_out(asked: Request, digest: str, cases: Cases, stop: Stop, watcher: Wa
         stop.limit(asked.until(REPEATED))
         repeated = _again(asked, sample, time.monotonic() - began, stop, watcher)
         stop.limit(asked.until(SHRUNK) or time.monotonic() + SHRINK_SECONDS)
-        _shrink(tally, stop)
+        with suppress(Halted), breakable():  # failures that there is no time for stay as they are
+            for failing in takewhile(lambda _: not stop(), tally.failing[:STORIES]):
+                failing.shortest = shrink.shrink(failing.shortest, runs=SHRINK_RUNS, halt=stop).summary
     return Rehearsal(
         case=asked.case,
         digest=digest,
@@ -464,12 +462,3 @@ def _again(asked: Request, sample: determinism.Sample, took: float, stop: Stop, 
     watcher.say(f"again: {len(known)} of these runs are made once more, {where}, for {seconds:.1f} s at most")
     run, differing = determinism.rerun(known, seconds=seconds, jobs=asked.workers, halt=stop)
     return DeterminismCheck(sample.chosen, run, differing)
-
-
-def _shrink(tally: Tally, stop: Stop) -> None:
-    """Shrink the failures that are told in full; failures that there is no time for stay as they are."""
-    with suppress(Halted), breakable():
-        for failing in tally.failing[:STORIES]:
-            if stop():
-                return
-            failing.shortest = shrink.shrink(failing.shortest, runs=SHRINK_RUNS, halt=stop).summary

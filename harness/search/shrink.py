@@ -6,7 +6,7 @@ for the same kind of reason, or as ``same`` says.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from itertools import combinations
 from typing import TypeVar
@@ -140,20 +140,15 @@ class _Work:
             self._without([edit for edit in self._case.edits if edit.name == name])
         minimal(self._case.edits, lambda edits: self._fails(self._case.under(Source(edits=tuple(edits)))))
         for edit in self._case.edits:
-            self._smaller(edit)
+            others = tuple(other for other in self._case.edits if other != edit)
+            for value in (value for value in (1, edit.value // 2) if 0 < value < edit.value):
+                if self._fails(self._case.under(Source(edits=(*others, replace(edit, value=value))))):
+                    break
 
     def _without(self, edits: Sequence[Edit]) -> None:
         rest = tuple(edit for edit in self._case.edits if edit not in edits)
         if len(rest) < len(self._case.edits):
             self._fails(self._case.under(Source(edits=rest)))
-
-    def _smaller(self, edit: Edit) -> None:
-        for value in (1, edit.value // 2):
-            others = tuple(e for e in self._case.edits if e != edit)
-            if 0 < value < edit.value and self._fails(
-                self._case.under(Source(edits=(*others, replace(edit, value=value))))
-            ):
-                return
 
     def nodes(self) -> None:
         """Leave out spare nodes, then members. A lab like somebody's cluster stays as it is."""
@@ -180,8 +175,9 @@ def minimal(items: Sequence[T], fails: Callable[[Sequence[T]], bool]) -> list[T]
     and Hildebrandt, IEEE TSE 28(2), 2002). ``items`` are known to fail."""
     kept, parts = list(items), 2
     while len(kept) >= 2:
-        for rest in _complements(kept, parts):
-            if fails(rest):
+        size = -(-len(kept) // parts)
+        for first in range(0, len(kept), size):
+            if fails(rest := kept[:first] + kept[first + size :]):
                 kept, parts = rest, max(parts - 1, 2)
                 break
         else:
@@ -189,9 +185,3 @@ def minimal(items: Sequence[T], fails: Callable[[Sequence[T]], bool]) -> list[T]
                 break
             parts = min(2 * parts, len(kept))
     return [] if kept and fails([]) else kept
-
-
-def _complements(items: list[T], parts: int) -> Iterator[list[T]]:
-    size = -(-len(items) // parts)
-    for first in range(0, len(items), size):
-        yield items[:first] + items[first + size :]
