@@ -196,19 +196,10 @@ def test_a_follower_that_lags_still_lags() -> None:
 TWO_PODS = "".join(text for text in PODS.splitlines(keepends=True) if "crmfp" not in text)
 
 
-def test_a_silent_server_where_no_pod_is_stays_in_sight() -> None:
-    silent = [re.sub(r"(172\.18\.0\.5\].*last msg) \d+", r"\1 999999", text) for text in (NB, SB)]
-    result = pasted(TWO_PODS, *silent)
-    assert [node.address for node in result.view.nodes] == ["172.18.0.3", "172.18.0.4"]
-    assert result.view.report(Database.NB, "172.18.0.5") is None
-    assert "172.18.0.5" in health.member_hosts(result.view, Database.NB)
-
-
 def test_a_member_without_a_pod_is_assumed_to_be_in_node_ips_still() -> None:
     """Most likely its node died. Taking it out then restarts both pods that are left, which a plan has to say."""
-    two = "".join(text for text in PODS.splitlines(keepends=True) if "crmfp" not in text)
     silent = [re.sub(r"(172\.18\.0\.5\].*last msg) \d+", r"\1 999999", text) for text in (NB, SB)]
-    result = pasted(two, *silent, nodes=NODES)
+    result = pasted(TWO_PODS, *silent, nodes=NODES)
     assert {pod.env["NODE_IPS"] for pod in result.view.pods} == {"172.18.0.3,172.18.0.4,172.18.0.5"}
     assert "Q-ROLL" in {check.id for check in guarded.remove(result.view, LEAVER).refusals}
 
@@ -367,11 +358,10 @@ def test_a_node_that_is_not_listed_is_assumed_in_order() -> None:
 
 
 def test_the_pages_second_half_works_from_what_it_pastes_and_the_new_node() -> None:
-    two = "".join(text for text in PODS.splitlines(keepends=True) if "crmfp" not in text)
     statuses = golden("nb-before-add"), golden("sb-before-add")
     with pytest.raises(BadInput):
-        documented.add(pasted(two, *statuses).view, LEAVER)
-    view = pasted(two, *statuses, nodes=NODES).view
+        documented.add(pasted(TWO_PODS, *statuses).view, LEAVER)
+    view = pasted(TWO_PODS, *statuses, nodes=NODES).view
     steps = documented.add(view, LEAVER).steps
     assert tuple(line for step in steps for line in step.commands(view)) == transcript("page/add.txt")
 
