@@ -5,13 +5,16 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, closing
 from dataclasses import replace
+from types import SimpleNamespace
 
 import pytest
 from support_door import LabApi, through_the_door
+from support_views import A, B, C, D, E, healthy
 
-from harness.cluster import Versions, rollout_order
+from harness.cluster import Versions, kube_objects, rollout_order
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.spec import ClusterSpec
+from harness.executors.cluster import Look
 from harness.executors.kube import big_cluster
 from harness.executors.sim.executor import SimulatedExecutor
 from harness.procedures.wanted import Wanted, make
@@ -115,3 +118,56 @@ def test_an_agent_that_was_replaced_since_the_list_is_no_error(big) -> None:
     pod = next(one for one in cluster.lab.view().pods_of("ovs") if one.node == WORKER)
     cluster.restart_agents(lambda: cluster.lab.delete_pod(pod.name))
     assert cluster.old_agents() == []
+
+
+def test_a_later_look_has_all_pods_too(big) -> None:
+    cluster = big(ROLLING_UPDATE)
+    cluster.real.view()
+    assert {pod.name for pod in cluster.real.view().pods} == {pod.name for pod in cluster.lab.view().pods}
+
+
+def look_at(cluster, *, whole: bool) -> Look:
+    view = cluster.view()
+    pods = tuple(pod for pod in view.pods if whole or pod.app != "ovs")
+    return Look(view.nodes if whole else view.labelled(), pods, view.workloads, {})
+
+
+def remembered(cluster, **objects) -> big_cluster.BigCluster:
+    asked = SimpleNamespace(find=lambda *_: None, **objects)
+    return big_cluster.BigCluster(asked, "kube-system", 0.0, look_at(cluster, whole=True))
+
+
+def test_nodes_of_the_list_and_of_members_are_asked_for_though_they_have_no_pod() -> None:
+    cluster, named = healthy(3, 3), set()
+    cluster.set_env("ovn-central", "NODE_IPS", cluster.address(D)).put_pod(cluster.pod_on(C).name, node=None)
+    assert remembered(cluster).completed(look_at(cluster, whole=False), named, {cluster.address(E)}, 0.0)
+    assert named == {A, B, C, D, E}
+
+
+@pytest.mark.parametrize(
+    ("addresses", "replicas", "unready", "lists"),
+    [(False, 7, False, False), (False, 7, True, True), (True, 5, False, False), (True, 6, False, True)],
+    ids=["nodes join", "an agent stays not Ready", "the one old agent is on a dead node", "one more is old"],
+)
+def test_everything_is_listed_again_if_the_status_does_not_fit(addresses, replicas, unready, lists) -> None:
+    cluster, new = healthy(3, 2).put_node(E, ready=False), {"OVN_DB_IPS": "new"}
+    cluster.put_pod("ovs-ovn-0", ready=not unready)
+    for number in range(4 * addresses):
+        cluster.put_pod(f"ovs-ovn-{number}", env=new)
+    memory = remembered(cluster)
+    cluster.put_workload("ovs-ovn", replicas=replicas, updated=4, **({"env": new} if addresses else {}))
+    found = [memory.completed(look_at(cluster, whole=False), set(), (), now) for now in (0.0, 400.0)]
+    assert (found[0] is None, found[1] is None) == (lists and not unready, lists)
+
+
+def test_the_node_of_a_deleted_agent_is_asked_until_the_successor_is_ready(monkeypatch) -> None:
+    cluster = healthy(3, 2)
+    old = next(pod for pod in cluster.pods if pod.node == E)
+    answers = [[old], [], [replace(old, name="successor")]]
+    monkeypatch.setattr(kube_objects, "container_with", lambda *_: "")
+    monkeypatch.setattr(kube_objects, "pod", lambda item, *_: item["spec"])
+    memory = remembered(cluster, list=lambda *_: [{"spec": pod} for pod in answers.pop(0)])
+    assert memory.restarts(cluster.pod_on(A).name)
+    assert memory.restarts(old.name)
+    *_, last = (memory.completed(look_at(cluster, whole=False), set(), (), 0.0) for _ in range(3))
+    assert "successor" in [pod.name for pod in last.pods]

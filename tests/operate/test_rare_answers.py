@@ -10,6 +10,7 @@ from dataclasses import replace
 from types import SimpleNamespace
 
 import pytest
+from kubernetes.client.exceptions import ApiException
 from support_door import lab, real  # noqa: F401
 
 from harness.cluster import CENTRAL, Database, NodeFiles
@@ -201,3 +202,86 @@ def test_later_steps_know_that_a_stop_leaves_no_replica_and_that_a_new_pod_is_no
     stopped = StopCentral(("nb", "sb"), ()).after(lab.view())
     assert stopped.workload(CENTRAL).replicas == 0
     assert [pod.ready for pod in Scale(CENTRAL, 1).after(stopped).pods_of(CENTRAL)] == [False]
+
+
+def edited(real, verb: str, edit) -> None:
+    """``edit`` changes the next answer of that kind."""
+
+    def answer(carry_out):
+        edit(found := json.loads(json.dumps(carry_out())))
+        return found
+
+    once(real, verb, answer)
+
+
+def test_a_change_that_is_invalid_is_called_so(real) -> None:
+    once(real, "patch", failing(422))
+    with pytest.raises(StepFailed, match="finds it invalid"):
+        real.scale(CENTRAL, 4)
+
+
+def test_of_two_addresses_of_a_node_the_listed_one_counts(lab, real) -> None:
+    second = {"type": "InternalIP", "address": "10.0.0.9"}
+    edited(real, "list_node", lambda found: found["items"][0]["status"]["addresses"].insert(0, second))
+    assert real.view().nodes[0].address in lab.view().node_ips
+
+
+@pytest.mark.parametrize("meta", [{"labels": {}}, {"deletionTimestamp": "2026-01-01T00:00:00Z"}])
+def test_no_command_goes_to_a_copy_for_debugging_or_to_a_pod_that_ends(real, meta) -> None:
+    def add(found) -> None:
+        pod = next(one for one in found["items"] if one["metadata"]["labels"]["app"] == CENTRAL)
+        other = {**pod, "metadata": {**pod["metadata"], "name": "other", **meta}}
+        found["items"].insert(0 if "deletionTimestamp" in meta else len(found["items"]), other)
+
+    real._directories._may_create = False
+    edited(real, "list_namespaced_pod", add)
+    assert "Role: " in real.status_text(NB, THIRD).text
+    edited(real, "list_namespaced_pod", add)
+    assert NB.file in real.files(THIRD).names
+
+
+def test_where_servers_have_a_leader_only_the_last_copy_of_a_recovery_is_read(real, monkeypatch) -> None:
+    read, kept = [], f"{NB.file}.last-copy-26b37dad-1"
+    monkeypatch.setattr(real._directories, "names", lambda *_: (NB.file, kept))
+    monkeypatch.setattr(real._directories, "copies", lambda _node, _pods, names: read.extend(names))
+    real.view()
+    real.files(THIRD)
+    assert read == [kept]
+
+
+def test_the_lease_counts_its_holders(lab, real) -> None:
+    real.close()
+    real.acquire("run-2")
+    assert lab.kube.store.get("Lease", "kube-system", lease.NAME)["spec"]["leaseTransitions"] == 2
+
+
+def test_a_pod_for_files_runs_as_root_and_says_why_it_does_not_start(real) -> None:
+    def fail(pod) -> None:
+        assert pod["spec"]["containers"][0]["securityContext"] == {"runAsUser": 0}
+        pod["status"] = {"phase": "Failed", "containerStatuses": [{"name": "files", "state": state}]}
+
+    state = {"waiting": {"reason": "ImagePullBackOff"}}
+    edited(real, "read_namespaced_pod", fail)
+    with pytest.raises(StepFailed, match=r"did not start .*: ImagePullBackOff"):
+        real.set_aside(SPARE, (NB.file,))
+
+
+@pytest.mark.parametrize(("breaks", "verdict", "ends"), [(True, "broken", 0.5), (False, "timeout", 3.0)])
+def test_a_command_is_followed_until_its_connection_breaks_or_its_time_is_over(monkeypatch, breaks, verdict, ends):
+    clock, job, joined = [0.0], pod_exec.Job.__new__(pod_exec.Job), []
+
+    def update(timeout: float) -> None:
+        clock[0] += min(timeout, 0.5)
+        if breaks:
+            raise ConnectionResetError
+
+    monkeypatch.setattr(pod_exec, "time", SimpleNamespace(monotonic=lambda: clock[0]))
+    job._deadline = job._timeout = 3.0
+    job._result = job._follow(SimpleNamespace(is_open=lambda: True, update=update, _channels={}))
+    job._thread = SimpleNamespace(join=joined.append)
+    assert (job.result().verdict.value, clock[0], joined) == (verdict, ends, [3.5 - ends])
+
+
+def test_failures_of_an_exec_without_the_usual_words() -> None:
+    assert "500" in pod_exec.ended(b"", b"", b'{"status": "Failure", "code": 500}').error
+    assert pod_exec._refused(ApiException(403, "Forbidden")).verdict is pod_exec.Verdict.NOT_STARTED
