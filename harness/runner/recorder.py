@@ -72,7 +72,7 @@ class Recorder:
             commands = progress.step.commands(self.view) if self.view is not None else ()
             step = type(progress.step).__name__
             self._steps.append(RecordedStep(progress.number, progress.step.title, commands, progress.at, step=step))
-        elif progress.kind in ("done", "skipped", "failed") and self._steps:
+        elif progress.kind in ("done", "skipped", "failed"):
             self._steps[-1] = replace(self._steps[-1], ended=progress.at, outcome=progress.kind, reply=progress.text)
 
     def ended(self, words: str) -> None:

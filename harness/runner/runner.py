@@ -254,8 +254,7 @@ class Runner:
         def done() -> bool:
             nonlocal last
             view = self._executor.view()
-            waiting = step.pending(view)
-            if waiting is not None:
+            if (waiting := step.pending(view)) is not None:
                 if waiting != last:
                     self._tell("waiting", number, step, waiting)
                 step.tend(self._executor, view)

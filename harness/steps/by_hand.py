@@ -82,8 +82,7 @@ class DeletePod(Step):
         return with_central(view, (replace(p, node=None, ready=False) if p.node == self.node else p for p in pods))
 
     def act(self, executor: Executor, view: ClusterView) -> Reply | None:
-        pod = view.central_pod(self.node)
-        if pod is None:
+        if (pod := view.central_pod(self.node)) is None:
             return Reply(1, f"there is no {CENTRAL} pod on {self.node}")
         executor.delete_pod(pod.name)
         return await_gone(executor, (pod.name,))
@@ -299,8 +298,7 @@ class KickSilent(Step):
     def silent(self, view: ClusterView) -> tuple[str, tuple[ServerEntry, ...]] | None:
         """The leader's node, and the members that it has not heard from. None if there is no leader or no silent
         member, or if the leader hears too few to stay leader, which even a careless script sees in its status."""
-        pair = view.leader(self.database)
-        if pair is None:
+        if (pair := view.leader(self.database)) is None:
             return None
         node, status = pair
         limit = SILENT * status.election_timer

@@ -81,8 +81,7 @@ class RestartOutdated(Goal):
         return SECONDS * -(-workload.current // at_once)
 
     def pending(self, view: ClusterView) -> str | None:
-        workload = view.workload(self.workload)
-        if workload is None:
+        if (workload := view.workload(self.workload)) is None:
             return None
         if left := _outdated(view, self.workload):
             return f"pod {left[0].name} has the old addresses"
@@ -156,8 +155,7 @@ class AwaitClients(Step):
         return (status,)
 
     def pending(self, view: ClusterView) -> str | None:
-        workload = view.workload(self.workload)
-        if workload is None:
+        if (workload := view.workload(self.workload)) is None:
             return None
         if left := _outdated(view, self.workload):
             return f"pod {left[0].name} has the old addresses"

@@ -175,8 +175,7 @@ def roll(
     """
     found = []
     if not newcomer and victim is not None and victim.ready:
-        central = view.workload(CENTRAL)
-        if central is not None and rollout_order.must_be_chosen(view, central, victim):
+        if (central := view.workload(CENTRAL)) is not None and rollout_order.must_be_chosen(view, central, victim):
             found.append(_cost(view, victim.name, rollout_order.GO_COST))
         found += [hand_over(view, victim.name, database) for database in DATABASES]
     resume, pause = rollout(view, "resume", CENTRAL), rollout(view, "pause", CENTRAL)

@@ -116,8 +116,7 @@ class AwaitPodOn(Goal):
         return (lines.listed_on(view, self.node),)
 
     def pending(self, view: ClusterView) -> str | None:
-        pod = view.central_pod(self.node)
-        if pod is None or pod.terminating:
+        if (pod := view.central_pod(self.node)) is None or pod.terminating:
             return f"no ovn-central pod on {self.node} yet"
         return next(iter(health.all_problems(view, ignore=(pod.address or "",))), None)
 

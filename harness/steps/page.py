@@ -91,8 +91,7 @@ class Kick(Removal):
 
         def typed() -> Reply | None:
             nonlocal last
-            server = self.server(executor.view())
-            if server is None:
+            if (server := self.server(executor.view())) is None:
                 last = Reply(1, f"no server at {self.address} in the {self.database} status")
             else:
                 reply = kubectl_ko.kick(executor, self.database, server)
@@ -119,8 +118,7 @@ class ConfirmKicked(_Status):
     def pending(self, view: ClusterView) -> str | None:
         if (pod := kubectl_ko.labelled_pod(view, self.database)) is None or pod.node is None:
             return f"no pod is labelled as {self.database} leader"
-        report = view.report(self.database, pod.node)
-        if report is None or report.status is None:
+        if (report := view.report(self.database, pod.node)) is None or report.status is None:
             return f"{self.database} status: {report.error if report else 'no answer'}"
         listed = report.status.entry_at(self.address)
         return f"{self.address} is still in the {self.database} status" if listed else None
@@ -135,8 +133,7 @@ class ConfirmJoined(_Status):
     done = "{0.address} is in the list"
 
     def pending(self, view: ClusterView) -> str | None:
-        status = kubectl_ko.labelled_status(view, self.database)
-        if status is None:
+        if (status := kubectl_ko.labelled_status(view, self.database)) is None:
             return f"{self.database} status: no answer"
         return None if status.entry_at(self.address) else f"{self.address} is not in the {self.database} status"
 
@@ -255,8 +252,7 @@ class Scale(Step):
         executor.scale(self.workload, self.replicas)
 
     def after(self, view: ClusterView) -> ClusterView:
-        central = view.workload(CENTRAL)
-        if central is None or self.workload != CENTRAL:
+        if (central := view.workload(CENTRAL)) is None or self.workload != CENTRAL:
             return view
         pods = list(view.pods_of(CENTRAL))
         active = [pod for pod in pods if pod.active]
@@ -314,8 +310,7 @@ class SetEnv(Step):
         executor.set_env(self.kind, self.workload, self.variable, self.value)
 
     def after(self, view: ClusterView) -> ClusterView:
-        before = view.workload(self.workload)
-        if before is None:
+        if (before := view.workload(self.workload)) is None:
             return view
         return with_workload(view, replace(before, env={**before.env, self.variable: self.value}))
 

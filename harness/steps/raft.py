@@ -193,8 +193,7 @@ class AwaitNotReady(Goal):
         return with_central(view, pods)
 
     def commands(self, view: ClusterView) -> tuple[str, ...]:
-        pod = view.central_pod(self.node)
-        if pod is None:
+        if (pod := view.central_pod(self.node)) is None:
             return (f"{lines.listed_on(view, self.node)}  # none is there, or it is not Ready",)
         where, name = f"-n {word(view.namespace)}", word(pod.name)
         # Servers that have founded a cluster of their own keep their pod Ready; it has lost its place here by now.

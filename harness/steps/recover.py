@@ -22,6 +22,7 @@ from harness.executor import Executor, Reply
 from harness.steps import lines
 from harness.steps.base import Phase, Problem, Step, later
 from harness.steps.foreseen import with_central, with_workload
+from harness.steps.nodes import is_up
 from harness.steps.page import DeletePods
 from harness.steps.repair import SetAside
 from harness.util.shell import clean, word
@@ -35,8 +36,7 @@ def led(view: ClusterView, databases: tuple[str, ...], founded: tuple[str, ...])
 
 def _running_pod(view: ClusterView) -> Pod | None:
     """An ovn-central pod on a node that can be reached: its servers have their files open."""
-    ready = {node.name for node in view.nodes if node.ready}
-    return next((pod for pod in view.pods_of(CENTRAL) if pod.node in ready and (pod.active or pod.terminating)), None)
+    return next((p for p in view.pods_of(CENTRAL) if is_up(view, p.node or "") and (p.active or p.terminating)), None)
 
 
 @dataclass(frozen=True)
@@ -79,15 +79,13 @@ class StopCentral(Step):
         return central is not None and central.replicas == 0 and self.pending(view) is None
 
     def blocked(self, view: ClusterView) -> Problem | None:
-        back = led(view, self.databases, self.founded)
-        if back is None:
+        if (back := led(view, self.databases, self.founded)) is None:
             return None
         why = "the members that were missing are back, and nothing is lost"
         return Problem(f"{back} has a leader again", why=why, todo="ovnswap status", fatal=True)
 
-    def act(self, executor: Executor, view: ClusterView) -> Reply | None:
+    def act(self, executor: Executor, view: ClusterView) -> None:
         executor.scale(CENTRAL, 0)
-        return None
 
     def pending(self, view: ClusterView) -> str | None:
         pod = _running_pod(view)
@@ -144,8 +142,7 @@ class FoundCluster(Step):
         return view.leader(self.database) is not None
 
     def blocked(self, view: ClusterView) -> Problem | None:
-        pod = _running_pod(view)
-        if pod is None:
+        if (pod := _running_pod(view)) is None:
             return None
         return Problem(f"pod {pod.name} runs on {pod.node}", why="no server of the old cluster may run meanwhile")
 
@@ -170,8 +167,7 @@ class SetOldAside(SetAside):
         return health.is_voter(view, self.database, self.address)
 
     def blocked(self, view: ClusterView) -> Problem | None:
-        pod, node = view.central_pod(self.node), view.node(self.node)
-        if pod is not None and node is not None and node.ready:
+        if (pod := view.central_pod(self.node)) is not None and is_up(view, self.node):
             return Problem(f"pod {pod.name} runs on {self.node}", why="its servers have these files open")
         return None
 
@@ -273,19 +269,14 @@ class CompareBackup(Step):
                 todo="name a backup of this one. Where the databases began anew after a total loss, northd has drawn a "
                 f"new {IDENTITY}, and this is the right backup: {taken}; then the same again",
             )
+        todo = f"{_convert(view, self.database, self.file)}, then name the file that this writes"
         if backup.schema != now.schema:
-            raise Refused(
-                f"{self.file} has schema {backup.schema}, {self.database} has {now.schema}",
-                why="it was made with another release of OVN",
-                todo=f"{_convert(view, self.database, self.file)}, then name the file that this writes",
-            )
+            seen = f"{self.file} has schema {backup.schema}, {self.database} has {now.schema}"
+            raise Refused(seen, why="it was made with another release of OVN", todo=todo)
         if other := sorted({name for name, _ in backup.columns.items() ^ now.columns.items()}):
             more = f" and {len(other) - 1} more" if len(other) > 1 else ""
-            raise Refused(
-                f"{self.file} has another schema than {self.database}, of the same version: {other[0]}{more} differ",
-                why="the server would refuse it",
-                todo=f"{_convert(view, self.database, self.file)}, then name the file that this writes",
-            )
+            seen = f"{self.file} has another schema than {self.database}, of the same version: {other[0]}{more} differ"
+            raise Refused(seen, why="the server would refuse it", todo=todo)
         changed = [f"{table} {backup.rows[table]} (now {count})" for table, count in now.rows.items()]
         return Reply(0, f"rows in the backup: {', '.join(changed)}")
 

@@ -13,21 +13,12 @@ from dataclasses import dataclass
 from functools import cache
 from typing import ClassVar
 
-from harness.cluster import (
-    CENTRAL,
-    DATABASES,
-    ClusterView,
-    Database,
-    Fact,
-    MemberStatus,
-    NodeFiles,
-    ServerEntry,
-    health,
-)
+from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Fact, NodeFiles, health
 from harness.cluster.addresses import host_of, split_list
 from harness.cluster.database_copy import kept_back
 from harness.cluster.forecast import Forecast, Impact
 from harness.cluster.quorum import majority
+from harness.cluster.view import MemberStatus, ServerEntry
 from harness.errors import StepFailed
 from harness.executor import Executor, Reply, WaitTimeout
 from harness.steps import lines
@@ -46,8 +37,7 @@ REMOVED = 60.0
 def runs_well(view: ClusterView, database: Database, host: str) -> MemberStatus | None:
     """The server at ``host`` if nothing has to be done to it: it follows the leader of the cluster that counts, or is
     just being taken in, and its storage is sound."""
-    pair = view.leader(database)
-    if pair is None:
+    if (pair := view.leader(database)) is None:
         return None
     status = next((s for _, s in view.statuses(database) if host_of(s.address) == host), None)
     if status is None or health.is_foreign(view, database, status) or status.storage not in (None, "ok"):
@@ -203,8 +193,7 @@ class RemoveStale(Goal):
         return pair is not None and not pair[1].removing and pair[1].own_term_committed
 
     def pending(self, view: ClusterView) -> str | None:
-        pair = view.leader(self.database)
-        if pair is None:
+        if (pair := view.leader(self.database)) is None:
             return f"{self.database} has no leader"
         if stale := stale_entries(view, self.database, self.address):
             return f"{self.database} leader on {pair[0]} still has server {stale[0].sid4} at {self.address}"
@@ -252,8 +241,7 @@ class SetAside(Step):
                 until = f"{db}'s leader is at {' or '.join(sorted(asked or ()))}, or {self.node} can't join again"
                 typed += [lines.hand_over(view, pod, db) for pod in pods]
                 typed.append(f"{lines.by_plugin(view, db, 'status')}  # until {clean(until)}")
-        pod = view.central_pod(self.node)
-        if pod is not None and pod.phase == "Running" and pod.ready:
+        if (pod := view.central_pod(self.node)) is not None and pod.phase == "Running" and pod.ready:
             return *typed, lines.in_pod(view, pod.name, f"sh -c '{lines.set_aside('/etc/ovn', self.database)}'")
         directory = word(self.directory) if view.knows(Fact.DIRECTORY) else lines.placeholder("DIRECTORY")
         return *typed, lines.on_node(self.node, self.address, lines.set_aside(directory, self.database))
@@ -265,8 +253,7 @@ class SetAside(Step):
         return self.satisfied(view) or not set(files(self.node).names or ()).intersection(self.names)
 
     def blocked(self, view: ClusterView) -> Problem | None:
-        pair = view.leader(self.database)
-        if pair is None:
+        if (pair := view.leader(self.database)) is None:
             return Problem(f"{self.database} has no leader", why="the server could not join again")
         if pair[1].entry_at(self.address):
             return Problem(
@@ -359,8 +346,7 @@ class AwaitVoter(Goal):
         waits = [database for database in DATABASES if not health.is_voter(view, database, self.address)]
         if waits:
             return f"{self.node} is no caught-up voter of {' and '.join(map(str, waits))} yet"
-        pod = view.central_pod(self.node)
-        if pod is None or not pod.ready:
+        if (pod := view.central_pod(self.node)) is None or not pod.ready:
             return f"the pod on {self.node} is not Ready yet"
         return next(iter(health.all_problems(view, ignore=self.down, ghosts=self.down)), None)
 

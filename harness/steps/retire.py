@@ -60,8 +60,7 @@ class DrainNode(Drain, Goal):
         return super().act(executor, view) if _by_lab(executor) is not None else None
 
     def pending(self, view: ClusterView) -> str | None:
-        node = view.node(self.node)
-        if node is None or not node.ready or node.unschedulable:
+        if (node := view.node(self.node)) is None or not node.ready or node.unschedulable:
             return None  # nobody is there to end a pod; or Kube-OVN's own pods, which tolerate a cordon, may come back
         return f"{self.node} still takes pods; please type: {self.commands(view)[0]}"
 

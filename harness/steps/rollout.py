@@ -150,8 +150,7 @@ class KeepPodForLast(Step):
     def older(self, view: ClusterView) -> tuple[Pod, ...]:
         """Pods that the rollout would delete after the one on ``node`` if deletion costs do not count, the longest
         Ready first; all others if the times are not known."""
-        mine = view.central_pod(self.node)
-        if mine is None or not mine.ready:
+        if (mine := view.central_pod(self.node)) is None or not mine.ready:
             return ()
         since = mine.ready_since if mine.ready_since is not None and view.knows(Fact.READY_SINCE) else float("inf")
         others = [p for p in view.pods_of(CENTRAL) if p.node != self.node and p.ready and not p.terminating]
@@ -177,14 +176,12 @@ class KeepPodForLast(Step):
         return lines.keep_for_last(view, mine, self.older(view)) if mine is not None else ()
 
     def undo(self, view: ClusterView) -> str:
-        mine = view.central_pod(self.node)
-        if mine is None or not rollout_order.may_have_deletion_cost(view):
+        if (mine := view.central_pod(self.node)) is None or not rollout_order.may_have_deletion_cost(view):
             return "nothing to undo"
         return f"kubectl annotate pod -n {word(view.namespace)} {word(mine.name)} {rollout_order.DELETION_COST}-"
 
     def satisfied(self, view: ClusterView) -> bool:
-        mine = view.central_pod(self.node)
-        if mine is None or mine.terminating:
+        if (mine := view.central_pod(self.node)) is None or mine.terminating:
             return True
         kept = rollout_order.cost(mine) >= rollout_order.cost_to_keep(view, mine)
         if rollout_order.has_deletion_cost(view):
@@ -198,8 +195,7 @@ class KeepPodForLast(Step):
         return Problem(found[0], why="a pod may only be restarted while all servers are in order") if found else None
 
     def act(self, executor: Executor, view: ClusterView) -> None:
-        mine = view.central_pod(self.node)
-        if mine is None:
+        if (mine := view.central_pod(self.node)) is None:
             return
         if rollout_order.may_have_deletion_cost(view):
             executor.annotate_pod(mine.name, rollout_order.DELETION_COST, str(rollout_order.cost_to_keep(view, mine)))
@@ -329,8 +325,7 @@ class RollNextPod(Step):
 
     def stage(self, view: ClusterView) -> Stage:
         """How far the rollout is with its first ``number`` pods, the newcomer's among them."""
-        workload = view.workload(CENTRAL)
-        if workload is None:
+        if (workload := view.workload(CENTRAL)) is None:
             return Stage.OUTDATED
         left = outdated = rollout_order.outdated(view, workload)
         whole = sum(pod.active for pod in view.pods_of(CENTRAL)) >= workload.replicas
@@ -346,8 +341,7 @@ class RollNextPod(Step):
         return self.stage(view) is Stage.HELD and self.pending(view) is None
 
     def blocked(self, view: ClusterView) -> Problem | None:
-        workload = view.workload(CENTRAL)
-        if workload is None:
+        if (workload := view.workload(CENTRAL)) is None:
             return Problem(f"there is no deployment/{CENTRAL}", fatal=True)
         if self.stage(view) is not Stage.OUTDATED:
             return None
@@ -453,8 +447,7 @@ class RollNextPod(Step):
             hold(executor, view)
 
     def pending(self, view: ClusterView) -> str | None:
-        workload = view.workload(CENTRAL)
-        if workload is None:
+        if (workload := view.workload(CENTRAL)) is None:
             return f"there is no deployment/{CENTRAL}"
         pods = [pod for pod in view.pods_of(CENTRAL) if pod.active]
         if len(pods) < workload.replicas:
@@ -516,8 +509,7 @@ class ScaleIn(Scale):
         return (f'until [ "{ready}" = {self.replicas} ]; do sleep 5; done; {scale}',)
 
     def blocked(self, view: ClusterView) -> Problem | None:
-        workload = view.workload(self.workload)
-        if workload is None:
+        if (workload := view.workload(self.workload)) is None:
             return Problem(f"there is no deployment/{self.workload}", fatal=True)
         live = {host for database in DATABASES for host in health.live_hosts(view, database)}
         for pod in rollout_order.scale_in_victims(view, workload) if self.replicas < workload.replicas else ():
@@ -552,8 +544,7 @@ class MakeRoom(Scale):
     phase = Phase.ROLL
 
     def blocked(self, view: ClusterView) -> Problem | None:
-        workload = view.workload(self.workload)
-        if workload is None:
+        if (workload := view.workload(self.workload)) is None:
             return Problem(f"there is no deployment/{self.workload}", fatal=True)
         if found := health.all_problems(view, ignore=(self.leaver,)):
             return Problem(found[0], why="a pod may only be restarted while all other servers are in order")

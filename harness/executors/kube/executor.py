@@ -7,7 +7,7 @@ procedures are not made for. The parts are in :mod:`harness.executors.kube`.
 from __future__ import annotations
 
 import time
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import replace
 from pathlib import Path
@@ -204,9 +204,7 @@ class KubernetesExecutor(ClusterExecutor):
         return ovsdb_commands.report(node, database, ovsdb_commands.ask(self.api, place, database).result())
 
     def status_text(self, database: Database, node: str) -> Reply:
-        if (place := self._place(node)) is None:
-            return Reply(1, f"no ovn-central container runs on {node}")
-        return ovsdb_commands.reply(ovsdb_commands.ask(self.api, place, database).result())
+        return self._in(node, lambda at: ovsdb_commands.reply(ovsdb_commands.ask(self.api, at, database).result()))
 
     def configuration(self, database: Database, node: str) -> Mapping[str, str]:
         place = self._place(node)
@@ -234,6 +232,13 @@ class KubernetesExecutor(ClusterExecutor):
         pod = self._central(self._pods(fields=f"spec.nodeName={node}")).get(node)
         return self._container(pod) if pod is not None else None
 
+    def _in(self, node: str, command: Callable[[Place], Reply], *, changes: bool = False) -> Reply:
+        if (place := self._place(node)) is None:
+            return Reply(1, f"no ovn-central container runs on {node}")
+        if changes:
+            self._about_to_change()
+        return command(place)
+
     def _container(self, pod: Object) -> Place:
         return Place(self.installation.namespace, pod["metadata"]["name"], self.installation.container)
 
@@ -243,18 +248,15 @@ class KubernetesExecutor(ClusterExecutor):
 
     def _node(self, node: str) -> Node:
         self._named.add(node)
-        item = self.objects.find("Node", "", node)
-        if item is None:
+        if (item := self.objects.find("Node", "", node)) is None:
             raise BadInput(f"there is no node {node}")
         return kube_objects.node(item, ())
 
     # -- act: raft ------------------------------------------------------------------------------------------------
 
     def tell(self, database: Database, node: str, *command: str) -> Reply:
-        if (place := self._place(node)) is None:
-            return Reply(1, f"no ovn-central container runs on {node}")
-        self._about_to_change()
-        return ovsdb_commands.tell(self.api, place, database, f"{command[0]} of {database}", *command)
+        what = f"{command[0]} of {database}"
+        return self._in(node, lambda at: ovsdb_commands.tell(self.api, at, database, what, *command), changes=True)
 
     def delete_pod(self, pod: str) -> None:
         if self._big is None or self._big.restarts(pod):
@@ -265,11 +267,8 @@ class KubernetesExecutor(ClusterExecutor):
         self.api.changed = True
 
     def backup(self, database: Database, via: str) -> Reply:
-        if (place := self._place(via)) is None:
-            return Reply(1, f"no ovn-central container runs on {via}")
-        stamp = f"{self.api.server_now():%Y%m%dT%H%M%SZ}"
-        path = self._backups / f"{via}-{database.file}.{stamp}.backup"
-        return ovsdb_commands.backup(self.api, place, database, path)
+        path = self._backups / f"{via}-{database.file}.{self.api.server_now():%Y%m%dT%H%M%SZ}.backup"
+        return self._in(via, lambda at: ovsdb_commands.backup(self.api, at, database, path))
 
     def remove_directory(self, node: str, names: tuple[str, ...] = ()) -> Reply:
         if names:
@@ -282,10 +281,7 @@ class KubernetesExecutor(ClusterExecutor):
         return self._directories.found_cluster(node, database, source or database.file, found.address)
 
     def restore(self, database: Database, via: str, path: Path) -> Reply:
-        if (place := self._place(via)) is None:
-            return Reply(1, f"no ovn-central container runs on {via}")
-        self._about_to_change()
-        return ovsdb_commands.restore(self.api, place, database, path)
+        return self._in(via, lambda at: ovsdb_commands.restore(self.api, at, database, path), changes=True)
 
     def reset_agents(self) -> Reply:
         """Raises :class:`StepFailed` with the pods that can't be told. Nodes that are not Ready are left out: an

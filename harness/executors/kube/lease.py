@@ -234,8 +234,7 @@ class Lock:
                 return
             try:
                 item = self._api.request("leases", "read_namespaced_lease", NAME, self._namespace)
-                holder = _holder(item, self._api)
-                if holder is None or holder.run_id != self.run_id:
+                if (holder := _holder(item, self._api)) is None or holder.run_id != self.run_id:
                     self._taken_by = holder.words() if holder is not None else "nobody: it was released"
                     return
                 self.asked_to_stop = self.asked_to_stop or _notes(item).get("stop", "")
@@ -347,7 +346,6 @@ def _micro(moment_: datetime) -> str:
 
 
 def _who() -> str:
-    try:
+    with suppress(KeyError, OSError):
         return getpass.getuser()
-    except (KeyError, OSError):
-        return str(os.getuid())
+    return str(os.getuid())

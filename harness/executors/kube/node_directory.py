@@ -227,8 +227,7 @@ class Directories:
         deadline = time.monotonic() + STARTS_WITHIN
         said = "Pending"
         while time.monotonic() < deadline:
-            item = self._api.find("core", "read_namespaced_pod", name, self._installation.namespace)
-            if item is None:
+            if (item := self._api.find("core", "read_namespaced_pod", name, self._installation.namespace)) is None:
                 break
             if running(item, "files"):
                 return

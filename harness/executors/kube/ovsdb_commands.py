@@ -135,9 +135,7 @@ def report(node: str, database: Database, result: ExecResult) -> Report:
 
 def reply(result: ExecResult) -> Reply:
     """A question's answer as an operator would see it."""
-    if result.ok:
-        return Reply(0, result.text if result.stdout else "")
-    return Reply(result.code if result.code is not None else 1, said(result.text))
+    return Reply(0, result.text) if result.ok else Reply(result.code or 1, said(result.text))
 
 
 def tell(api: Api, place: Place, database: Database, what: str, *command: str) -> Reply:
@@ -194,11 +192,9 @@ def restore(api: Api, place: Place, database: Database, path: Path) -> Reply:
     command = ["sh", "-c", _RESTORE, "restore", f"/etc/ovn/{COPY}", size, str(len(content)), socket, database.schema]
     result = pod_exec.run(api, place, command, BACKUP_TIMEOUT, stdin=content)
     if result.unknown:
-        raise Inconclusive(
-            f"restoring {database} through {place.pod}: {result.error}",
-            why="it is one transaction, and whether it took place is not known",
-            todo="look at the rows, then run the same command again",
-        )
+        why = "it is one transaction, and whether it took place is not known"
+        todo = "look at the rows, then run the same command again"
+        raise Inconclusive(f"restoring {database} through {place.pod}: {result.error}", why=why, todo=todo)
     return reply(result)
 
 

@@ -167,8 +167,7 @@ def _refused(error: ApiException) -> ExecResult:
     text = one_line(error.reason or error, 100_000)  # the answer's body comes after its headers
     handshake = _HANDSHAKE.search(text)
     status = int(handshake[1]) if handshake is not None else int(error.status or 0)
-    body = re.search(r"-\+-\+-\s*b?['\"](\{.*\})", text)
-    if body is not None:
+    if (body := re.search(r"-\+-\+-\s*b?['\"](\{.*\})", text)) is not None:
         message = re.search(r'"message":"((?:[^"\\]|\\.)*)"', body[1].replace("\\n", ""))
         text = message[1].replace('\\"', '"') if message is not None else text
     elif handshake is not None and (told := _BODY.search(text)) is not None and told[1]:
