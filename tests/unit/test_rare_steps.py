@@ -19,9 +19,10 @@ from harness.invariants import Monitor, RunContext
 from harness.procedures.plan import Plan, Target
 from harness.runner import Progress, run
 from harness.runner.cluster_writes import ClusterWrites
+from harness.runner.evidence import Evidence
 from harness.runner.journal import FileJournal, MemoryJournal
 from harness.runner.recorder import Recorder
-from harness.runner.session import Observer, Session, check_files, end_state
+from harness.runner.session import JudgedSession, Observer, Session, check_files, end_state
 from harness.steps import lines, recover
 from harness.steps.by_hand import KickSilent
 from harness.steps.foreseen import interchangeable
@@ -269,3 +270,19 @@ def test_the_end_is_judged_by_servers_that_know_their_leader_and_by_files_that_a
     world.rows, world.check_files = lambda *_: frozenset(), {NB: Reply(0, ""), SB: Reply(1, "gap")}.get
     assert [node for database, node in end_state(world, None).rows if database is NB] == [A, B]
     assert check_files(world) == {SB: "gap"}
+
+
+def test_properties_hear_how_a_run_has_ended():
+    session, endings = JudgedSession(World(healthy(3))), []
+    session.monitor.ended = endings.append
+    session.ended("stopped", "it was asked to")
+    assert [(one.how, one.reason) for one in endings] == [("stopped", "it was asked to")]
+
+
+def test_who_runs_it_and_what_servers_say_is_noted_before_the_first_step():
+    world, noted = World(healthy(1)), []
+    world.identity = lambda: "wang"
+    Evidence(world, lambda event, **_: noted.append(event)).told(
+        Progress("started", 1, 1, steps.ListPods(), 0.0), world.view()
+    )
+    assert noted == ["identity", "status", "status"]
