@@ -289,7 +289,7 @@ def run(
     with stage(spec, seed, moved=moved) as lab:
         if program.anew:
             lab.server.do(lab.books.stop_writes)
-        watched = _Watched(lab.server, hits, last, stopped, lab.boxes)
+        watched = _Watched(lab.server, hits, last, stopped, lab)
         code = _follow(lab, program, watched.is_over)
         ran: Ran = lab.server.do(partial(watched.result, program, lab.books, code, lab.printed(), lab.server.unknown))
         return replace(ran, way=f"{SANDBOX} ({why})")
@@ -305,8 +305,8 @@ def unavailable() -> str:
 
 
 class _Watched:
-    """Lets the faults come at their changes, and ends the program in ``boxes`` after the change ``last``. Without
-    faults, it notes what each change does."""
+    """Lets the faults come at their changes, and ends the program after the change ``last``. Without faults, it notes
+    what each change does. ``lab``: of a program in a sandbox."""
 
     def __init__(
         self,
@@ -314,7 +314,7 @@ class _Watched:
         hits: Sequence[PlannedFault],
         last: int,
         stopped: Callable[[], bool],
-        boxes: Sequence[sandbox.Sandbox] = (),
+        lab: Stage | None = None,
     ) -> None:
         assert isinstance(changes.cluster, SimulatedExecutor), "it is of the backend sim"
         self._cluster, self._changes, self._hits, self._stopped = changes.cluster, changes, hits, stopped
@@ -326,11 +326,13 @@ class _Watched:
                     inject(self._cluster, hit, 0.0)
                 elif (hit.step, hit.position, position) == (asked.number, Position.DURING, Position.AFTER):
                     inject(self._cluster, hit, MOMENT)
+                if lab is not None and hit.step == asked.number:
+                    (lab.folder / "hurt").write_bytes(b"!")  # for inside/person.sh
             if not hits:
                 (self._effects.before if position is Position.BEFORE else self._effects.after)(asked)
             if (asked.number, position) == (last, Position.AFTER):
                 self.longest = -math.inf
-                for box in boxes:
+                for box in lab.boxes if lab else ():
                     box.process.kill()
 
         changes.before_change, changes.after_change = partial(come, Position.BEFORE), partial(come, Position.AFTER)
@@ -447,6 +449,8 @@ def _follow(lab: Stage, program: Program, over: Callable[[], bool]) -> int | Non
     """Run the program to its end; None if it has to be ended, or is ``over`` before."""
     shown = [*program.mounts(lab.folder), "--setenv", "OVNSWAP_LAB_HERE", program.here]
     shown += ["--setenv", "OVNSWAP_LAB_DIRECTORY", lab.cluster.spec.directory]
+    (hurt := lab.folder / "hurt").touch()
+    shown += ["--ro-bind", str(hurt), "/lab/hurt"]
     with (lab.folder / "output").open("wb") as output:
         with sandbox.opened(lab.folder, program.command, shown, output.fileno()) as box:
             lab.begin(box)

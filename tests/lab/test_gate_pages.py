@@ -5,7 +5,8 @@ import shlex
 
 import pytest
 from support_cli import ROOT, ovnswap
-from test_gate_programs import RECOVERY
+from support_lab import needs_kubectl
+from test_gate_programs import RECOVERY, in_a_sandbox
 from test_runbook import seed
 
 from harness.cluster.spec import TODAY, ClusterSpec
@@ -21,9 +22,9 @@ def gated(page, *options):
     return found
 
 
-def hurt(fault, page=PAGES / "replace.zh.md"):
+def hurt(fault, page=PAGES / "replace.zh.md", way=scripts.PLAYED):
     home = scripts.home_of(page, ClusterSpec(spares=1, versions=TODAY))
-    return scripts.run(page, home, [PlannedFault.parse(fault)], way=scripts.PLAYED)
+    return scripts.run(page, home, [PlannedFault.parse(fault)], way=way)
 
 
 def test_a_right_page_is_played_with_a_fault_and_its_steps_go_on():
@@ -53,10 +54,17 @@ def test_a_page_that_is_an_example_for_another_size_says_that_it_is_not_played()
     assert (found["way"], found["notRun"]) == (None, "its names are an example's on this cluster")
 
 
-@pytest.mark.parametrize("fault", ["5:before:nb-only@sh-m1", "6:before:node-loss@sh-m2"])
-def test_after_a_fault_the_reader_stops_at_a_command_that_fails(fault):
-    """The second stops between the two kicks: the server that is left over is no harm."""
-    ran = hurt(fault)
+@pytest.mark.parametrize(
+    ("fault", "way"),
+    [
+        ("5:before:nb-only@sh-m1", scripts.PLAYED),
+        ("6:before:node-loss@sh-m2", scripts.PLAYED),
+        pytest.param("6:before:node-loss@sh-m2", scripts.SANDBOX, marks=[in_a_sandbox, needs_kubectl]),
+    ],
+)
+def test_after_a_fault_the_reader_stops_at_a_command_that_fails(fault, way):
+    """With the lost node the reader stops between the two kicks: the server that is left over is no harm."""
+    ran = hurt(fault, way=way)
     assert (ran.code, ran.faults) == (1, ())
     assert not any("label" in one.typed for one in ran.changes)
 

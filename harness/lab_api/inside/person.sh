@@ -1,4 +1,7 @@
 # Somebody who types a page's commands looks at a status until the server that was kicked is gone.
+# After a fault, that person stops at a command that fails, unless the page says what follows then.
+trap '[ ! -s /lab/hurt ] || ! grep -q "[1-9]" /tmp/code || builtin exit 1' ERR
+: >/tmp/code
 kubectl() {
   local word words=()
   for word; do # whoever watches ends that after a look
@@ -14,9 +17,12 @@ kubectl() {
         grep -q -- "${kicked:-no server}" /tmp/said || break
         sleep 5
         command kubectl "$@" >/tmp/said
+        code=$?
       done
+      ! grep -q -- "${kicked:-no server}" /tmp/said || [ ! -s /lab/hurt ] || code=1
       ;;
   esac
+  echo "$code" >/tmp/code
   return "$code"
 }
 watch() {
@@ -27,6 +33,7 @@ watch() {
 ssh() {
   command ssh "$@" 2> >(tee /tmp/refused >&2)
   local code=$?
+  echo "$code" >/tmp/code
   [ "$code" = 0 ] || { sleep 1 && ! grep -qs 'No route to host' /tmp/refused; } || builtin exit "$code"
   return "$code"
 }
