@@ -163,7 +163,8 @@ class Prompt(Watcher):
             try:
                 answer = await self.quick.answer(one[1:])
             except Refusal as refusal:
-                return call.fail(f"Error from server ({refusal.status['reason']}): {refusal}")
+                call.streams.err(f"{refusal}\n".encode())
+                return 1
             except Unsure:
                 raise Unknown(f"kubectl {shlex.join(call.words)}: only the real kubectl can do that") from None
             call.streams.out(answer.out + answer.later)

@@ -45,7 +45,7 @@ def outcome(path: Path, spec: ClusterSpec, way: str) -> tuple[object, ...]:
     """What each change did and from which line, whether the script failed, and what is wrong in the end."""
     ran = scripts.run(path, spec, arguments=ARGUMENTS.get(path.name, ()), way=way)
     made = [(ran.changes[number - 1].line, step.title) for number, step in ran.made if not step.read_only]
-    deleted = [one.line for one in ran.changes if one.what.startswith("DELETE ")]  # no step tells of a pod
+    deleted = {one.line for one in ran.changes if re.search("^DELETE |/eviction$", one.what)}  # no step tells of pods
     return made, deleted, ran.code and 1, sorted({re.sub(r"\b\d+ s\b|ovn-central-\S+", "", one) for one in ran.faults})
 
 

@@ -61,6 +61,11 @@ def test_a_syntax_error_counts_in_a_line_that_is_never_reached(tmp_path, text):
         played(tmp_path, text)
 
 
+def test_a_refusal_of_the_api_server_is_printed_as_kubectl_prints_it(tmp_path):
+    ran = played(tmp_path, f"{N} delete pod gone")
+    assert (ran.code, ran.output) == (1, 'Error from server (NotFound): pods "gone" not found\n')
+
+
 def test_lint_speaks_of_the_lines_behind_a_loop_that_never_ends(tmp_path):
     text = f"{UNLABEL}\nuntil {N} get node x; do sleep 1; done\n{N} scale deploy ovn-central --replicas=0\n"
     assert ("MEMBERS-AT-ONCE", 3) in linted(tmp_path, text)
