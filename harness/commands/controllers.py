@@ -35,6 +35,8 @@ IDLE = 12
 """So many runs for each processor, if the controller has a clock of its own: then they mostly wait."""
 AT_ONCE = 4
 """Most runs at a time in the search for one cause."""
+REPEATS = 8
+"""Most runs that are repeated in it, because the controller makes its requests in another order each time."""
 LATE = 5.0
 """Cluster seconds by which a request may be noted later than the harm that it does."""
 BESIDE = 3
@@ -43,6 +45,9 @@ SHOWN, LONGEST = 8, 300
 """Lines of what a controller printed that are shown where it crashes, and characters of each."""
 OF_THE_PROGRAM = ("crashes", "restless")
 """Ends that say nothing of the cluster."""
+
+Key = tuple[str, int]
+"""A request in any run: its words without the names of pods, and how many such requests came before it."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -171,7 +176,7 @@ def with_causes(
     and unrest are no state of the cluster, and have none."""
     harms = {at: one.own(one.bad[0])[0] for at, one in enumerate(found) if one.bad}
     searches = {at: _Search(found[at].bad[0], harm) for at, harm in harms.items() if harm.end not in OF_THE_PROGRAM}
-    while left := {at: search for at, search in searches.items() if search.bad - search.good > 1}:
+    while left := {at: search for at, search in searches.items() if search.cuts(1)}:
         cuts = [
             (at, cut) for at, search in left.items() for cut in search.cuts(max(1, min(AT_ONCE, jobs // len(left))))
         ]
@@ -185,30 +190,51 @@ def with_causes(
 
 
 class _Search:
-    """For the cause of ``harm`` in ``ran``. The first ``good`` suspects do not bring it, the first ``bad`` ones do."""
+    """For the cause of ``harm`` in ``ran``. A program's threads, and Go's maps, keep no order: so the cause is no place
+    in a run, but the one request that all runs with the harm have made, and none of the runs without it."""
 
     def __init__(self, ran: Ran, harm: Reason) -> None:
         self._harm = harm
         self._suspects = [one for one in suspects(ran.changes) if not harm.at or one.at <= ran.began + harm.at + LATE]
-        self.good, self.bad = 0, len(self._suspects) + 1
-        self.cause: Asked | None = None
+        self._good, self._bad = 0, len(self._suspects) + 1
+        """So many suspects have not brought the harm, and so many have."""
+        self._harmful, self._harmless = list[set[Key]](), list[set[Key]]()
+        self._repeats = 0
+
+    @property
+    def cause(self) -> Asked | None:
+        left = self._left()
+        return next((self._suspects[at] for at, key in enumerate(_keys(self._suspects)) if left == {key}), None)
 
     def cuts(self, count: int) -> list[int]:
-        """After how many suspects the next runs end the controller: at first the last ones, which are likeliest."""
-        if self.bad > len(self._suspects):
-            return [*range(self.good + 1, self.bad)][-count:]
-        span = self.bad - self.good
-        return sorted({self.good + span * part // (count + 1) for part in range(1, count + 1)} - {self.good})
+        """After how many suspects the next runs end the controller: at first the last ones, which are likeliest; in
+        the end the same number again, while several requests can be the cause. Empty when the search is over."""
+        if self._bad > len(self._suspects):
+            return [*range(self._good + 1, self._bad)][-count:]
+        if (span := self._bad - self._good) > 1:
+            return sorted({self._good + span * part // (count + 1) for part in range(1, count + 1)} - {self._good})
+        return [self._good] * min(count, REPEATS - self._repeats) if len(self._left()) > 1 else []
 
     def hear(self, cut: int, again: Ran) -> None:
-        """Take in a run. Its last change is looked for by its words, as a program's threads keep no order."""
-        if cut >= self.bad:
-            return
-        if any(map(self._harm.is_like, again.reasons)) and (made := suspects(again.changes)):
-            alike = [at for at, one in enumerate(self._suspects) if one.what == made[-1].what]
-            self.bad, self.cause = cut, self._suspects[min(alike, key=lambda at: abs(at + 1 - cut), default=cut - 1)]
+        """Take in a run."""
+        self._repeats += cut == self._good
+        made = set(_keys(suspects(again.changes)))
+        if made and any(map(self._harm.is_like, again.reasons)):
+            self._harmful.append(made)
+            self._bad = min(self._bad, cut)
         else:
-            self.good = cut
+            self._harmless.append(made)
+            self._good = max(self._good, cut) if cut < self._bad else self._good
+
+    def _left(self) -> set[Key]:
+        """The requests that can be the cause. A run that made all that is needed, and was lucky, clears none."""
+        needed = set.intersection(*self._harmful) if self._harmful else set()
+        return needed.difference(*(made for made in self._harmless if not needed <= made))
+
+
+def _keys(changes: Sequence[Asked]) -> list[Key]:
+    words = [re.sub(r"ovn-central-[-\w]+", "POD", one.what) for one in changes]
+    return [(one, words[:at].count(one)) for at, one in enumerate(words)]
 
 
 Work = tuple[Controller | None, Event, ClusterSpec, Hit | None, int | None]

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import random
 import re
 import shlex
 import signal
@@ -267,6 +268,25 @@ def test_the_cause_is_the_request_that_was_wrong(
         cause = commands.with_causes(controller, spec, [tried], 1, Stop())[0].cause
         assert cause == [one for one in ran.changes if request_ in one.what][which] != ran.changes[-1]
         assert seen in ran.seen[cause.number]
+
+
+@pytest.mark.parametrize("jobs", [1, 4])
+def test_the_cause_is_found_whatever_order_the_requests_have(jobs: int, monkeypatch: pytest.MonkeyPatch) -> None:
+    """An operator in Go applies its objects in the order of a map: another one in each run."""
+    pod, central = "exec in ovn-central-{}: kick", "PATCH /apis/apps/v1/deployments/ovn-central"
+    applied = [central, "PATCH /apis/apps/v1/daemonsets/ovs-ovn", "PATCH /apis/apps/v1/deployments/kube-ovn-controller"]
+
+    def ran(until: int | None) -> Ran:
+        made = [*drawn.sample(applied, 3), pod.format(drawn.randrange(3)), *drawn.sample(applied, 3)][:until]
+        reasons = (Reason("unsafe", "nb loses its majority", "none"),) if made.count(central) == 2 else ()
+        return Ran(None, reasons, tuple(Asked(at, what, "", at) for at, what in enumerate(made)), "", "", 1.0)
+
+    monkeypatch.setattr(commands, "campaign", lambda _, work, *__: [(one, ran(one[4])) for one in work])
+    for seed in range(50):
+        drawn = random.Random(seed)
+        tried = Tried("dead", EVENTS["dead"], ran(0), ran(None))
+        cause = commands.with_causes(Controller("manager", HERE), ClusterSpec(), [tried], jobs, Stop())[0].cause
+        assert cause == [one for one in tried.calm.changes if one.what == central][1], seed
 
 
 @in_a_sandbox
