@@ -41,10 +41,11 @@ LATE = 5.0
 """Cluster seconds by which a request may be noted later than the harm that it does."""
 BESIDE = 3
 """Requests that are shown before the cause of a bad end, and behind it."""
-SHOWN, LONGEST = 8, 300
-"""Lines of what a controller printed that are shown where it crashes, and characters of each."""
-OF_THE_PROGRAM = ("crashes", "restless")
-"""Ends that say nothing of the cluster."""
+SHOWN, LONGEST = 8, 600
+"""Lines of what a controller printed that are shown where it crashes or hangs, and characters of each."""
+WITHOUT_CAUSE = ("crashes", "restless", "hangs")
+"""Ends for which no request is looked for. The first two are no state of the cluster. In the last a request is missing:
+any controller that is ended keeps its finalizers, so a search could only find the request that has set them."""
 
 Key = tuple[str, int]
 """A request in any run: its words without the names of pods, and how many such requests came before it."""
@@ -172,10 +173,9 @@ def with_causes(
     controller: Controller, spec: ClusterSpec, found: Sequence[Tried], jobs: int, stop: Stop, until: float = inf
 ) -> list[Tried]:
     """``found``, each with the cause of its first bad run. That run is made again with a controller that ends after a
-    part of its changes: the cause is the change with which the same harm comes, and before which it does not. Crashes
-    and unrest are no state of the cluster, and have none."""
+    part of its changes: the cause is the change with which the same harm comes, and before which it does not."""
     harms = {at: one.own(one.bad[0])[0] for at, one in enumerate(found) if one.bad}
-    searches = {at: _Search(found[at].bad[0], harm) for at, harm in harms.items() if harm.end not in OF_THE_PROGRAM}
+    searches = {at: _Search(found[at].bad[0], harm) for at, harm in harms.items() if harm.end not in WITHOUT_CAUSE}
     while left := {at: search for at, search in searches.items() if search.cuts(1)}:
         cuts = [
             (at, cut) for at, search in left.items() for cut in search.cuts(max(1, min(AT_ONCE, jobs // len(left))))
@@ -283,15 +283,20 @@ def _lines(
             yield ""
             yield f"{one.name}{f', {clean(str(ran.hit))}' if ran.hit else ''}"
             yield from (f"  {reason.end}: {clean(reason.words)}" for reason in one.own(ran))
+            worst, printed = one.own(ran)[0], list[str]()
             if one.cause is not None and ran is one.bad[0]:
                 yield "  cause (>): if the controller ends before it, the first of these does not come"
                 yield from (f"    {line}" for line in _around(one.cause, ran))
                 yield f"  at that request {ran.seen[one.cause.number]}"
+            elif worst.end == "hangs":
+                yield "  cause: a request is missing, the one that takes the finalizers away"
+                node = re.compile(rf"(?<![-\w]){re.escape(worst.node)}(?![-\w])")
+                printed = [*filter(node.search, ran.output.splitlines())]
             elif ran.changes:
-                yield f"  no cause is known; the last request before that: {clean(one.own(ran)[0].last)}"
-            if one.own(ran)[0].end == "crashes":
-                yield "  it printed last:"
-                yield from (f"    {clean(line)[:LONGEST]}" for line in ran.output.splitlines()[-SHOWN:])
+                yield f"  no cause is known; the last request before that: {clean(worst.last)}"
+            if printed := ran.output.splitlines() if worst.end == "crashes" else printed:
+                yield f"  it printed last{' about that Node' if worst.node else ''}:"
+                yield from (f"    {clean(line)[:LONGEST]}" for line in printed[-SHOWN:])
             yield f"  log:   {clean(str(trial.log(one, ran)))}"
             yield f"  again: {clean(trial.again(one, ran))}"
 

@@ -166,13 +166,14 @@ class Hit(NamedTuple):
 
 class Reason(NamedTuple):
     """Why a run ended badly: in one word, in words, and what the controller had asked for last. ``seconds``: how long a
-    database took no writes, from ``at`` on, counted from the event's beginning."""
+    database took no writes, from ``at`` on, counted from the event's beginning. ``node``: the one that hangs."""
 
     end: str
     words: str
     last: str
     seconds: float = 0.0
     at: float = 0.0
+    node: str = ""
 
     def is_like(self, other: Reason) -> bool:
         """Whether it is the same harm, at about the same moment."""
@@ -395,8 +396,8 @@ def _reasons(lab: Stage, changes: Sequence[Asked], died: Sequence[int], *, calm:
     yield from sorted(outages, key=lambda one: one.at)
     for meta in nodes:
         if "deletionTimestamp" in meta:
-            kept = ", ".join(meta["finalizers"])
-            yield Reason("hangs", f"Node {meta['name']} is deleted, and nobody takes its finalizers: {kept}", last)
+            words = f"Node {meta['name']} is deleted, and nobody takes its finalizers: {', '.join(meta['finalizers'])}"
+            yield Reason("hangs", words, last, node=meta["name"])
     if died:
         yield Reason("crashes", f"the controller ended {len(died)} times, with exit code {died[-1]}", last)
     if not over:

@@ -343,6 +343,25 @@ time.sleep(1e6)
 
 
 @in_a_sandbox
+def test_a_node_that_hangs_is_not_blamed_on_setting_its_finalizer(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    (tmp_path / "events.toml").write_text(QUIET)
+    text = f"""
+note({LEAVER!r}, finalizers=["example.org/kept"])
+print("{LEAVER}: found two leaders", *["{LEAVER}0 is well"] * 10, sep="\\n")
+time.sleep(1e6)
+"""
+    (tmp_path / "keeper.py").write_text(API + text)
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setattr(controllers, "RESTS", 100.0)
+    words = ["--controller", f"{sys.executable} keeper.py", "--fault", "none", "--jobs", "1", "--report", "out"]
+    said = ovnswap("gate", "events.toml:gone", *words).stdout
+    assert "  cause: a request is missing" in said
+    assert f"  it printed last about that Node:\n    {LEAVER}: found two leaders\n  log:" in said
+
+
+@in_a_sandbox
 def test_each_outage_has_its_own_time_and_length(runs: Runs) -> None:
     text = """
 pods = "/api/v1/namespaces/kube-system/pods"
