@@ -99,7 +99,8 @@ class WaysOut:
         if not found.todo and self._begun:  # the run's lists only stay while something else helps
             found = replace(found, todo=SET_LISTS if (typed := lists.typed(self._view, ())) else "", commands=typed)
         elif self._begun and _ONLY_START.fullmatch(found.todo):
-            found = WaysOut(self._seen, self._look).told(check)
+            other = WaysOut(self._seen, self._look).told(check)
+            found = found if other.commands else other  # these would undo the run: the refusal of resume has them
         if found.todo and not (self._view.unknown and found.todo.endswith(LOOKS)):
             return replace(check, todo=found.todo, commands=found.commands)
         pods = {node.name: self._view.central_pod(node.name) for node in self._nodes(check)}
