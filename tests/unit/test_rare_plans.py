@@ -220,7 +220,7 @@ def test_the_way_out(cluster, check, told):
 
 @pytest.mark.parametrize("begun", [False, True])
 def test_a_held_rollout_is_only_somebody_elses_if_no_run_is_on_record(begun):
-    ways = WaysOut(healthy(3).rollout_halfway((AT[A], AT[B]), ()).view(), nobody_looks, begun=begun)
+    ways = WaysOut(healthy(3).label(C, None).rollout_halfway((AT[A], AT[B]), ()).view(), nobody_looks, begun=begun)
     assert ("ask who is at it" in ways.told(Check("DRIFT", REFUSED, "", hosts=(AT[C],))).todo) != begun
 
 
