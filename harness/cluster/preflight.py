@@ -48,4 +48,4 @@ class Check:
         if any(not one.startswith("kubectl ") or one.startswith("kubectl get") for one in self.commands):
             return f"{self.todo} (the commands: ovnswap status -v)"
         typed = "; ".join(command.partition("  # ")[0] for command in self.commands)
-        return f"{self.todo}: {typed}" if typed else self.todo
+        return f"{self.todo} (the commands: {typed})" if typed else self.todo
