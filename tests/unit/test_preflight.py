@@ -134,7 +134,11 @@ def test_without_the_deployment_there_is_nothing_to_compare() -> None:
 
 
 def test_another_node_half_out_or_half_in_is_refused_and_named() -> None:
-    out = healthy(5).rollout_halfway(tuple(f"172.18.0.{i}" for i in (3, 4, 5, 6)), ())
+    out = (
+        healthy(5)
+        .label("kube-ovn-control-plane5", None)
+        .rollout_halfway(tuple(f"172.18.0.{i}" for i in (3, 4, 5, 6)), ())
+    )
     found = refused(plan_checks.halfway(out.view(), ()))
     assert [check.seen for check in found] == ["kube-ovn-control-plane5 is a member and not in NODE_IPS"]
     assert way_out(out.view(), found[0]).todo.endswith("if nobody is: ovnswap plan remove kube-ovn-control-plane5")
