@@ -1,46 +1,67 @@
-"""CPU seconds until a rehearsal answers, beside those of the last release or of another checkout, in turn:
-``python bench/rehearsals.py [CHECKOUT] [--members 3] [--verbs remove,add] [--faults A,B|all] [--every] [--pairs 1]``.
+"""CPU seconds of a rehearsal's runs, beside those of the last release or of another checkout:
+``python bench/rehearsals.py [CHECKOUT] [--members 3] [--verbs remove,add] [--faults A,B|all] [--every] [--sample N]``.
 
-The answer is that of the first round, or with ``--every`` that of all single faults. Other work on the machine hardly
-changes the quotients.
+Measured is the first round, or with ``--every`` all single faults; with ``--sample`` only so many runs, spread evenly,
+which stand for the others. The two checkouts take turns, so that other work on the machine slows both alike.
 """
 
 from __future__ import annotations
 
 import argparse
-import json
 import os
+import select
+import signal
 import subprocess
 import sys
+from collections.abc import Iterator
 from pathlib import Path
 
-import psutil
 from last_release import checkout
 
 ROOT = Path(__file__).parents[1]
 FAULTS = "crash,partition,lost-answer,operator-dies"
 """A sample: harmless ones, of machines, networks and operators."""
+TURN = 0.5
+MEASURED = """
+import dataclasses, os, sys
+from harness.__main__ import main
+from harness.search import rehearse
+
+every, sample, tries = sys.argv.pop(1) == "True", int(sys.argv.pop(1)), rehearse._try
+
+def measured(asked, cases, tally, *rest):
+    runs = cases.total if every else cases.cells
+    each, made, before = list(cases.each), min(sample or runs, runs), sum(os.times()[:4])
+    some = [each[(2 * n + 1) * runs // (2 * made)] for n in range(made)]
+    tries(asked, dataclasses.replace(cases, each=some, total=made), tally, *rest)
+    print(before + (sum(os.times()[:4]) - before) * runs / made, runs, tally.bad, flush=True)
+    os._exit(0)
+
+rehearse._try = measured
+main()
+"""
+"""The command ``rehearse`` until its runs and their control runs are made. Prints CPU seconds, runs, and bad runs."""
 
 
-def answered(root: Path, words: list[str], *, every: bool) -> tuple[float, int]:
-    """CPU seconds until the answer, of the command and all its processes, and how many runs the answer is about."""
-    command = [sys.executable, "-m", "harness", "rehearse", *words, "--jobs", "2"]
-    env = {**os.environ, "PYTHONPATH": str(root), "PYTHONUNBUFFERED": "1"}
-    asked = subprocess.run([*command, "--runs", "1", "-o", "json"], cwd=root, env=env, capture_output=True, check=False)
-    sizes = json.loads(asked.stdout)
-    runs = sizes["runsThereAre"] if every else sizes["coverage"]["cells"]
-    answers = ("verdict: ",) if every else ("verdict: ", "first round: ")  # the last release has only the verdict
-    with subprocess.Popen(
-        [*command, "--runs", str(runs)], cwd=root, env=env, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True
-    ) as run:
-        assert run.stdout is not None
-        for line in run.stdout:
-            if line.startswith(answers):
-                process = psutil.Process(run.pid)
-                spent = sum(sum(one.cpu_times()[:4]) for one in (process, *process.children(recursive=True)))
-                run.stdout.read()
-                return spent, runs
-    sys.exit(f"no answer from {root}")
+def in_turns(roots: tuple[Path, Path], words: list[str]) -> Iterator[tuple[float, int, int]]:
+    """What :data:`MEASURED` prints in each checkout."""
+    command = [sys.executable, "-c", MEASURED, *words, "--jobs", "1"]
+    env = {**os.environ, "OVNSWAP_COMPILED": "0"}
+    pipes = {"stdout": subprocess.PIPE, "stderr": subprocess.DEVNULL}
+    runs = [subprocess.Popen(command, cwd=root, env=env, process_group=0, **pipes) for root in roots]
+    try:
+        while going := [run for run in runs if run.poll() is None]:
+            for run in going:
+                os.killpg(run.pid, signal.SIGCONT)
+                select.select([run.stdout], [], [], TURN)
+                os.killpg(run.pid, signal.SIGSTOP)
+    finally:
+        for run in runs:
+            if run.poll() is None:
+                os.killpg(run.pid, signal.SIGKILL)
+    for root, run in zip(roots, runs, strict=True):
+        seconds, made, bad = run.stdout.read().split() or sys.exit(f"no answer from {root}")
+        yield float(seconds), int(made), int(bad)
 
 
 def main() -> None:
@@ -50,18 +71,19 @@ def main() -> None:
     parser.add_argument("--verbs", default="remove,add,replace")
     parser.add_argument("--faults", default=FAULTS)
     parser.add_argument("--every", action="store_true")
-    parser.add_argument("--pairs", type=int, default=1)
+    parser.add_argument("--sample", type=int, default=0)
     given = parser.parse_args()
     last, spare = (f"kube-ovn-control-plane{given.members + more}" for more in (0, 1))
     subjects = {"remove": [last], "add": [spare], "replace": [last, "--with", spare]}
     options = ["--members", str(given.members), *([] if given.faults == "all" else ["--faults", given.faults])]
     with checkout(given.checkout) as other:
-        for verb in given.verbs.split(",") * given.pairs:
-            words = [verb, *subjects[verb], *options]
-            (here, runs), (there, theirs) = (answered(root, words, every=given.every) for root in (ROOT, other))
+        for verb in given.verbs.split(","):
+            words = [str(given.every), str(given.sample), "rehearse", verb, *subjects[verb], *options]
+            (here, runs, bad), (there, theirs, _) = in_turns((ROOT, other), words)
             print(
                 f"{verb}, {given.members} members: {runs} runs in {here:.1f} s, there {theirs} in {there:.1f} s:",
-                f"{here / there:.2f} of the time, {runs / here / (theirs / there):.2f} times the runs for a second",
+                f"{here / there:.2f} of the time, {runs / here / (theirs / there):.2f} times the runs for a second;",
+                f"{bad} do harm here",
                 flush=True,
             )
 
