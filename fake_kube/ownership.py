@@ -75,6 +75,16 @@ def read(entry: Mapping[str, Any]) -> frozenset[Path]:
     return frozenset(found)
 
 
+def owns(entry: Mapping[str, Any], path: Path) -> bool:
+    """Whether :func:`read` finds ``path``, at a small part of its cost."""
+    part = entry.get("fieldsV1")
+    for word in path:
+        if not part or word not in part:
+            return False
+        part = part[word]
+    return not part
+
+
 def applied(old: Object, config: Object, manager: str, *, force: bool) -> Object:
     """``old`` with what ``manager`` applies now, and without what it alone has applied before and leaves out now.
 

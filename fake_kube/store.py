@@ -343,10 +343,11 @@ class Store:
         new = ownership.changed(old, item)
         own, kept = new if applied is None else frozenset(ownership.fields(applied)), []
         for entry in item["metadata"].get("managedFields", ()):
-            theirs = ownership.read(entry)
             if (entry["manager"], entry["operation"]) == (name, operation):
-                own |= theirs if applied is None else frozenset()
-            elif left := theirs - new:
+                own |= ownership.read(entry) if applied is None else frozenset()
+            elif entry.get("fieldsV1") and not any(ownership.owns(entry, path) for path in new):
+                kept.append(entry)
+            elif left := ownership.read(entry) - new:
                 kept.append({**entry, "fieldsV1": ownership.written(left)})
         entry = {"manager": name, "operation": operation, "apiVersion": item["apiVersion"]}
         entry |= {"time": stamp(self._now()), "fieldsType": "FieldsV1", "fieldsV1": ownership.written(own)}

@@ -135,6 +135,11 @@ class Process:
         return (status_line(self._state), self._state.role) if self._running else None
 
     @property
+    def state(self) -> State | None:
+        """What :meth:`status` is made of, for readers that need few of its fields and ask often."""
+        return self._state if self._running else None
+
+    @property
     def error(self) -> str:
         """What appctl answers when there is no status."""
         return UNKNOWN_CLUSTER if self._dropped else "" if self.alive else "no server"

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
+from functools import lru_cache
 from typing import NamedTuple
 
 from fake_raft.order import bucket_order
@@ -122,35 +123,37 @@ def status_line(s: State) -> str:
 
 def status_of(s: State, now: int) -> ServerStatus:
     """The status of ``s`` at ``now`` (ms)."""
-    leads = s.role == LEADER
-    started = s.election_started
-    return ServerStatus(
-        nickname=s.nickname(s.sid),
-        name=s.name,
-        cid=s.cid,
-        sid=s.sid,
-        address=s.address,
-        status=status_line(s),
-        remotes=tuple(s.remotes) if s.joining else (),
-        adding=tuple([_pending(s.adding[sid]) for sid in bucket_order(s.adding)]) if leads and s.adding else (),
-        removing=(_pending(s.removing),) if leads and s.removing is not None else (),
-        role=s.role,
-        term=s.term,
-        leader=_name(s, s.leader),
-        vote=_name(s, s.vote),
-        election_started_ms=None if started is None else now - started,
-        election_reason=None if started is None else s.election_reason,
-        election_won_ms=None if s.election_won is None else now - s.election_won,
-        election_timer=s.timer,
-        election_timer_new=s.timer_new if leads else None,
-        log_start=s.log.start,
-        log_end=s.log.end,
-        uncommitted=s.log.end - s.commit - 1,
-        unapplied=s.log.end - s.applied - 1,
-        connections=tuple([ConnectionItem(c.nickname, c.outgoing, c.up) for c in s.connections.values()]),
-        disconnections=s.disconnections,
-        servers=tuple([_server(s, peer, now) for peer in s.peers.values()]),
+    leads, started, end = s.role == LEADER, s.election_started, s.log.end
+    return ServerStatus(  # by position, as keywords take twice as long
+        s.nickname(s.sid),
+        s.name,
+        s.cid,
+        s.sid,
+        s.address,
+        status_line(s),
+        s.role,
+        s.term,
+        _name(s, s.leader),
+        _name(s, s.vote),
+        s.timer,
+        s.log.start,
+        end,
+        end - s.commit - 1,
+        end - s.applied - 1,
+        tuple(s.remotes) if s.joining else (),
+        tuple([_pending(s.adding[sid]) for sid in bucket_order(s.adding)]) if leads and s.adding else (),
+        (_pending(s.removing),) if leads and s.removing is not None else (),
+        None if started is None else now - started,
+        None if started is None else s.election_reason,
+        None if s.election_won is None else now - s.election_won,
+        s.timer_new if leads else None,
+        tuple([_connection(c.nickname, c.outgoing, c.up) for c in s.connections.values()]),
+        s.disconnections,
+        tuple([_server(s, peer, now) for peer in s.peers.values()]),
     )
+
+
+_connection = lru_cache(maxsize=1024)(ConnectionItem)
 
 
 def _name(s: State, sid: str | None) -> str:

@@ -73,6 +73,7 @@ def _bare(word: str) -> str:
     return next((form for form in (word, said, without, host_of(said)) if is_ip(form)), "")
 
 
+@lru_cache(maxsize=256)
 def split_list(value: str) -> tuple[str, ...]:
     """The addresses of a NODE_IPS or OVN_DB_IPS value, in order; blanks around commas are dropped."""
     return tuple(part.strip() for part in value.split(",") if part.strip())

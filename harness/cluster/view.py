@@ -476,6 +476,8 @@ class ClusterView:
         """The self-declared leader of the highest term in :meth:`cluster_id`, or None. Of two in one term it is the one
         that has committed more, or else has the longer log."""
         found = self.leaders(database)
+        if len(found) == 1 and found[0][1].cluster_id == self.cluster_id(database):  # as nearly always
+            return found[0]
         if found:
             cluster = self.cluster_id(database)
             found = tuple(pair for pair in found if pair[1].cluster_id in (None, cluster))

@@ -112,15 +112,14 @@ class SimulatedClient:
     def _may_rest(self, since: float) -> bool:
         """Whether the last real write or look, at ``since``, is recent enough, no request is open, nothing is in the
         way, and nothing is left to chance."""
-        if not self._sparing or self._now() - since >= REST or self._current is not None:
-            return False
         world = self._machines.world
-        return world.network.calm and not world.hampered and self._at_rest() and world.tape.is_happy
+        if not self._sparing or self._current is not None or not world.network.calm or world.hampered:
+            return False
+        return self._now() - since < REST and self._at_rest() and world.tape.is_happy
 
     def _as_usual(self) -> bool:
         """Whether the last write was as fast as in a quiet cluster, and northd shows rows in time."""
-        now = self._now()
-        late = any(now - self._sb[row][0] > SHOWN_WITHIN for row in self._unseen)
+        late = bool(self._unseen) and self._now() - self._sb[next(iter(self._unseen))][0] > SHOWN_WITHIN  # the oldest
         return self._took < AT_ONCE and self._shown <= SHOWN_WITHIN and not late
 
     def _at_rest(self) -> bool:
@@ -142,11 +141,11 @@ class SimulatedClient:
         if self._may_rest(self._wrote) and self._as_usual():
             acknowledged = self._now() + self._took
             self._rests.append((acknowledged, acknowledged + self._shown))
-            self._clock.call_later(self._took + INTERVAL, self._write)
+            self._clock.post(self._took + INTERVAL, self._write)
             return
         server = self._leader(Database.NB)
         if server is None:
-            self._clock.call_later(RETRY, self._write)
+            self._clock.post(RETRY, self._write)
             return
         self._serial += 1
         row = f"m{self._serial}"
@@ -178,7 +177,7 @@ class SimulatedClient:
         if self._timer is not None:
             self._timer.cancel()
         self._current = None
-        self._clock.call_later(delay, self._write)
+        self._clock.post(delay, self._write)
 
     # -- reading ------------------------------------------------------------------------------------------------
 
@@ -191,7 +190,7 @@ class SimulatedClient:
             rows = self._look(Database.SB)
             if rows and self._unseen:
                 self._see(rows)
-        self._clock.call_later(RETRY, self._read)
+        self._clock.post(RETRY, self._read)
 
     def _see(self, rows: tuple[str, ...]) -> None:
         """Look for awaited rows among the last ones, where they nearly always are, otherwise among all. The same rows
@@ -214,12 +213,12 @@ class SimulatedClient:
         """All rows that the client can read now, from any listed server that is connected, reachable, and not behind
         what it has read before: ovn-controller reads from whichever answers."""
         reads = self._reads[database]
-        server = next((s for s in self._reached(database) if s.connected and reads.fresh(s.index)), None)
-        rows = server.rows() if server is not None else None
-        if server is None or rows is None:
-            return ()
-        reads.look(rows, server.index, self._now())
-        return rows
+        for server in self._reached(database):
+            if server.connected and reads.fresh(server.index):
+                if (rows := server.rows()) is not None:
+                    reads.look(rows, server.index, self._now())
+                return rows or ()
+        return ()
 
     def _leader(self, database: Database) -> Process | None:
         """The leader among the listed servers, if this client reaches it: writers use leaders only."""

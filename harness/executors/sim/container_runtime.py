@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
-from functools import partial
+from functools import lru_cache, partial
 from typing import Any
 
 from fake_kube.objects import Pod
@@ -112,5 +112,10 @@ class ContainerRuntime(BaseRuntime[Machine, Container]):
 
     def source(self, process: Process) -> Source:
         """The node and database of a process, from its name."""
-        node, _, database = process.name.rpartition("/")
-        return Source(Database(database), node, process.disk.header.sid)
+        return _source(process.name, process.disk.header.sid)
+
+
+@lru_cache(maxsize=256)
+def _source(name: str, sid: str) -> Source:
+    node, _, database = name.rpartition("/")
+    return Source(Database(database), node, sid)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import uuid
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
+from operator import call
 
 from fake_kube.runtime import Timer
 from fake_raft import Disk, Network, Process, Profile, StartRefused, VirtualClock, check_file
@@ -33,6 +34,10 @@ class SecondsClock:
 
     def call_later(self, delay: float, callback: Callable[[], object]) -> Timer:
         return self._clock.call_later(round(delay * MICRO), callback)
+
+    def post(self, delay: float, callback: Callable[[], object]) -> None:
+        """:meth:`call_later` for what is never cancelled, at half the cost."""
+        self._clock.post(self._clock.now + round(delay * MICRO), call, callback)
 
 
 @dataclass(slots=True)

@@ -4,11 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from fake_kube.runtime import Clock
 from fake_raft import Process
 from harness.cluster import DATABASES, Database
 from harness.executors.sim.container_runtime import ContainerRuntime
-from harness.executors.sim.machine import Machine
+from harness.executors.sim.machine import Machine, SecondsClock
 from harness.executors.sim.ovn_central import Container
 
 PERIOD = 0.5
@@ -24,18 +23,21 @@ Leaders = tuple[tuple[Machine, Process], tuple[Machine, Process]]
 class Northd:
     """All northd instances. The active one holds a lock in sb until it can no longer reach the leaders."""
 
-    def __init__(self, machines: ContainerRuntime, clock: Clock) -> None:
+    def __init__(self, machines: ContainerRuntime, clock: SecondsClock) -> None:
         self._machines = machines
         self._clock = clock
         self._holder: Container | None = None
         self._sent: dict[str, float] = {}
         self._done: set[str] = set()
         self._source: tuple[Process, int] | None = None
+        self._idle = -1
+        """The number of the servers' events when there was last nothing to copy."""
 
     def run(self) -> None:
         """Look now, and again every :data:`PERIOD`."""
-        self._tick()
-        self._clock.call_later(PERIOD, self.run)
+        if self._idle != self._machines.world.network.changes:
+            self._tick()
+        self._clock.post(PERIOD, self.run)
 
     def active(self) -> Container | None:
         """The instance that holds the lock."""
@@ -76,17 +78,14 @@ class Northd:
 
     def _tick(self) -> None:
         source = self._leader(Database.NB)
-        if source is None or not self._has_news(source[1]):
+        if source is None or not (self._sent or self._source != (source[1], len(source[1].rows() or ()))):
+            self._idle = self._machines.world.network.changes
             return
         leaders = self._leaders()
         if leaders is not None and self._holding(leaders) is not None:
             (_, nb), (_, sb) = leaders
             for row in self._new_rows(nb):
                 self._send(row, sb)
-
-    def _has_news(self, source: Process) -> bool:
-        """Whether nb may have new rows. A cheap test, as mostly nobody writes."""
-        return bool(self._sent) or self._source != (source, len(source.rows() or ()))
 
     def _new_rows(self, source: Process) -> list[str]:
         """Rows of nb that sb has not confirmed and that are not on their way."""

@@ -10,7 +10,6 @@ from fake_kube.leader_checker import Peers
 from fake_kube.profile import KubeOvnProfile
 from fake_kube.runtime import Clock
 from fake_kube.start_script import HealthFacts, central_healthy
-from fake_raft import Process
 from harness.cluster import DATABASES, Database
 from harness.cluster.addresses import split_list
 from harness.executors.container_runtime import Answer, BaseContainer
@@ -79,15 +78,15 @@ class Container(BaseContainer[Machine]):
             if server is not None and not server.paused and server.is_leader:
                 leaders.append(address)
         own = self.machine.server(database)
-        status = own.status() if own is not None and not own.paused else None
-        return Peers(database.value, tuple(leaders), len(status.servers) if status is not None else None)
+        state = own.state if own is not None and not own.paused else None
+        return Peers(database.value, tuple(leaders), len(state.peers) if state is not None else None)
 
     def save_headers(self) -> None:
         for database in DATABASES:
             server = self.machine.server(database)
-            status = server.status() if server is not None and not server.paused else None
-            if status is not None and status.cid is not None and database in self.machine.disks:
-                self.machine.headers[database] = (status.cid, status.sid)
+            state = server.state if server is not None and not server.paused else None
+            if state is not None and state.cid is not None and database in self.machine.disks:
+                self.machine.headers[database] = (state.cid, state.sid)
 
     # -- requests of the start script ---------------------------------------------------------------------------
 
@@ -200,15 +199,10 @@ class Container(BaseContainer[Machine]):
         """``ovn-nbctl set NB_Global`` waits until nb has a leader, then the same for sb, without a time limit."""
 
         def led() -> bool:
-            servers = [self.machine.server(database) for database in DATABASES]
-            return all(server is not None and self._knows_leader(server) for server in servers)
+            states = [server.state if server else None for server in map(self.machine.server, DATABASES)]
+            return all(state is not None and state.leader is not None for state in states)
 
         self._poll(led, None, answer)
-
-    @staticmethod
-    def _knows_leader(server: Process) -> bool:
-        status = server.status()
-        return status is not None and status.leader != "unknown"
 
     def _poll(self, condition: Callable[[], bool], timeout: float | None, answer: Answer) -> None:
         deadline = None if timeout is None else self._clock.now() + timeout
