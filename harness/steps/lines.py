@@ -186,9 +186,10 @@ def roll(
     if victim is None or victim.node is None or (home is not None and home.ready):  # a dead node's pod does not go
         where = f"-n {word(view.namespace)}"
         status = f"kubectl rollout status deployment/{CENTRAL} {where} --watch=false"
-        any_goes = f"while kubectl get {where} $pods >/dev/null 2>&1 && {status} | grep Waiting; do sleep 2; done"
-        found.append(f"pods=$(kubectl get pod {where} -l app={CENTRAL} -o name)")
-        found.append(f"{resume} && {any_goes}; {pause}")
+        listed = f"kubectl get pod {where} -l app={CENTRAL} -o name"
+        # Until a new pod is listed: the old one may stay listed as Terminating for longer than minReadySeconds.
+        one_comes = f'while ! {listed} | grep -vxF "$pods" && {status} | grep Waiting; do sleep 2; done'
+        found += [f"pods=$({listed})", f"{resume} && {one_comes}; {pause}"]
     else:
         found.append(f"{resume} && sleep 10; {pause}")
     if node is not None:

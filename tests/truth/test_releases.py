@@ -31,7 +31,4 @@ def test_no_member_is_lost_but_the_one_that_leaves(minor: int, seed: int) -> Non
     ending = type_plan(lab, plan, known.view, blindly=True)
     assert ending.broken == ()
     view = lab.view()
-    if minor >= 27 and f"spec.nodeName={leaver},status.phase=Running" in ending.stopped:
-        assert health.all_problems(view, ignore=[known.view.node(leaver).address]) == []
-        pytest.xfail("the pod of the leaver goes one typed roll early, and the next command finds no pod")
     assert [health.all_problems(view), *(len(health.members(view, db)) for db in DATABASES)] == [[], 2, 2]
