@@ -358,6 +358,12 @@ unready() (
   echo "$rows" |
     awk -F'|' '$2 && $7 == "" && $5 != "True" { print $1 " is not Ready" }'
 )
+# settle: minReadySeconds passes while the rollout is held; once let go, it
+# takes its pod whichever member is lost meanwhile
+settle() {
+  [ "$(central '{.status.availableReplicas}')" = \
+    "$(central '{.status.readyReplicas}')" ] || sleep 30
+}
 # let_go LEFT: until LEFT old pods are left; then it is held, also on Ctrl-C.
 # Its callers trap these signals too, so that they wait for the hold
 let_go() (
@@ -373,7 +379,7 @@ roll_next() (
   trap 'exit 1' HUP INT TERM
   one_at_a_time "$1" && todo=$(unreplaced "$1") || exit
   if [ -n "$todo" ]; then
-    in_order && old=$(old_pods) || exit
+    settle && in_order && old=$(old_pods) || exit
     goes=$(echo "$old" | sort -t '|' -k 5,5 -k 6,6r |
       awk -F'|' -v last="$2" '
         $2 == last { kept = $0; next }
@@ -403,7 +409,7 @@ roll_last() (
   trap 'exit 1' HUP INT TERM
   one_at_a_time "$1" && todo=$(unreplaced "$1") || exit
   if [ -n "$todo" ]; then
-    in_order || exit
+    settle && in_order || exit
     node=$(pods | awk -F'|' -v ip="$2" '$3 == ip { print $2; exit }')
     hand_over "$node"
     in_order && let_go "$1" || exit

@@ -164,12 +164,9 @@ def keep_for_last(view: ClusterView, mine: Pod, older: Sequence[Pod]) -> tuple[s
     return tuple(found) or (f"kubectl get pod -n {namespace} {word(mine.name)} -o wide  # {known}",)
 
 
-def roll(
-    view: ClusterView, victim: Pod | None, node: Node | None, newcomer: str, *, leaves: bool = False
-) -> tuple[str, ...]:
+def roll(view: ClusterView, victim: Pod | None, node: Node | None, newcomer: str) -> tuple[str, ...]:
     """Let a paused rollout replace ``victim`` (None: not known yet) and hold it again. ``node`` gets the new pod, which
-    is awaited; None: none does, or it is not known. ``newcomer``: the address that votes when it is there. ``leaves``:
-    it is the pod of a node that goes.
+    is awaited; None: none does, or it is not known. ``newcomer``: the address that votes when it is there.
 
     The next pod is deleted half a minute after the new one is Ready (minReadySeconds), so the pause never comes late.
     """
@@ -179,9 +176,8 @@ def roll(
             found.append(_cost(view, victim.name, rollout_order.GO_COST))
         found += [hand_over(view, victim.name, database) for database in DATABASES]
     resume, pause = rollout(view, "resume", CENTRAL), rollout(view, "pause", CENTRAL)
-    votes = f"{newcomer} is a caught-up voter" if newcomer else "every server is a caught-up voter"
     if newcomer and node is not None:
-        return f"{resume} && {_until_ready(view, node)}; {pause}", look_until(view, f"{votes} in both")
+        return (f"{resume} && {_until_ready(view, node)}; {pause}",)
     home = view.node(victim.node) if victim is not None and victim.node is not None else None
     if victim is None or victim.node is None or (home is not None and home.ready):  # a dead node's pod does not go
         where = f"-n {word(view.namespace)}"
@@ -194,8 +190,6 @@ def roll(
         found.append(f"{resume} && sleep 10; {pause}")
     if node is not None:
         found.append(_until_ready(view, node))
-    if not leaves:
-        found.append(look_until(view, f"{votes} in both"))
     return tuple(found)
 
 

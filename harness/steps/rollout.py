@@ -306,7 +306,12 @@ class RollNextPod(Step):
         victim = _next_victim(view)
         comes = view.node_at(self.newcomer) if self.newcomer else view.node(victim.node or "") if victim else None
         leaves = self.takes_away(victim)
-        return lines.roll(view, victim, None if leaves else comes, self.newcomer, leaves=leaves)
+        typed = lines.roll(view, victim, None if leaves else comes, self.newcomer)
+        if leaves:
+            return typed
+        # The look comes after minReadySeconds: once let go, a rollout takes its pod whoever is lost meanwhile.
+        brake = (f"sleep {rollout_order.BRAKE}",) if self.number < self.total else ()
+        return *typed, *brake, lines.look_until(view, f"{self.newcomer or 'every server'} is a caught-up voter in both")
 
     def takes_away(self, victim: Pod | None) -> bool:
         """Whether this step deletes the leaver's pod, whose replacement has no node."""

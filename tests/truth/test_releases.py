@@ -12,7 +12,7 @@ from harness.tape import Tape
 
 from .console import typed
 from .lab import Lab
-from .typist import type_plan
+from .typist import type_plan, watch_idle_rollout
 
 LOOKS = ("kubectl -n kube-system get pod -o wide", "kubectl ko nb status", "kubectl ko sb status")
 
@@ -28,7 +28,8 @@ def test_no_member_is_lost_but_the_one_that_leaves(minor: int, seed: int) -> Non
     assert not known.view.knows(Fact.KUBERNETES)
     leaver = lab.spec.node_names()[seed % 3]
     plan = make(Wanted("guarded", "remove", leaver), known.view, lambda node: None)
+    idle = watch_idle_rollout(lab)
     ending = type_plan(lab, plan, known.view, blindly=True)
-    assert ending.broken == ()
+    assert (ending.broken, ending.stopped, idle) == ((), "", [])
     view = lab.view()
     assert [health.all_problems(view), *(len(health.members(view, db)) for db in DATABASES)] == [[], 2, 2]

@@ -25,7 +25,7 @@ from . import terminal
 from .lab import Lab
 from .situations import situation
 from .terminal import Terminal
-from .typist import Watch
+from .typist import Watch, watch_idle_rollout
 
 BASH = ("bash", "--norc", "--noprofile", "-i")
 
@@ -76,7 +76,9 @@ def test_a_script_does_what_its_plan_says(verb: str, members: int, minor: int, d
     if dead and verb != "add":
         lab.inject(Fault(FaultKind.NODE_DOWN, (lab.spec.node_names()[members - 1],)))
         lab.sleep(90.0)
+    idle = watch_idle_rollout(lab)
     run(lab, script_for(lab, verb), tmp_path)
+    assert idle == []
     addresses = list(lab.spec.addresses())
     left = addresses if verb == "add" else [one for one in addresses if one != addresses[members - 1]]
     left = left if verb != "remove" else left[: members - 1]

@@ -58,6 +58,22 @@ class Watch:
         return f"{alive} of {len(entries)} members run" if entries and alive < majority(len(entries)) else ""
 
 
+def watch_idle_rollout(lab: Lab) -> list[float]:
+    """Gets the times at which the rollout is let go, and waits for minReadySeconds to take its next pod: it then takes
+    the pod whichever member is lost meanwhile."""
+    times: list[float] = []
+
+    def look() -> None:
+        view = lab.view()
+        central, pods = view.workload(CENTRAL), [pod for pod in view.pods_of(CENTRAL) if pod.active]
+        young = [pod for pod in pods if pod.ready and view.at - pod.ready_since < rollout_order.BRAKE - 5]
+        if young and not central.paused and rollout_order.outdated(view, central) and all(pod.ready for pod in pods):
+            times.append(lab.now())
+
+    lab.watches.append(look)
+    return times
+
+
 @dataclass
 class Ending:
     """How it went. ``broken``: what no plan may do. ``stopped``: where, and what he waited for in vain.
