@@ -245,15 +245,20 @@ def held_back(item: Object, pods: Iterable[Object], ours: str) -> tuple[str, ...
     spec = item["spec"]
     if not spec.get("paused") or spec.get("minReadySeconds") == BRAKE:
         return ()
-    template, name = spec["template"]["spec"], item["metadata"]["name"]
-    alive = [pod["spec"] for pod in pods if not pod["metadata"].get("deletionTimestamp")]
-    late = [one for made in alive for one in unlike(template, made) if not _is_known(one, template, made)]
+    name = item["metadata"]["name"]
+    late = [field for pod in pods if not pod["metadata"].get("deletionTimestamp") for field in lacks(pod, item)]
     if not late:
         return ()
     at = f"deployment/{name} -n {item['metadata']['namespace']}"
     seen = f"the rollout of {name} is paused, and its pods lack a change of {late[0]}{changers(item, ours)}"
     todo = f"take that change back, or let it be rolled out first: kubectl rollout resume {at}"
     return seen, "this plan would give it to them", todo, "ROLLOUT"
+
+
+def lacks(pod: Object, item: Object) -> list[str]:
+    """The fields of the template of the Deployment ``item`` that ``pod`` has otherwise, but for NODE_IPS."""
+    template, made = item["spec"]["template"]["spec"], pod["spec"]
+    return [field for field in unlike(template, made) if not _is_known(field, template, made)]
 
 
 def _is_known(field: str, template: Object, made: Object) -> bool:

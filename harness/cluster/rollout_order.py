@@ -50,11 +50,11 @@ def refused(view: ClusterView, workload: Workload) -> tuple[Pod, ...]:
 
 
 def is_updated(pod: Pod, workload: Workload) -> bool:
-    """Whether ``pod`` was made from the workload's present environment.
+    """Whether ``pod`` was made from the workload's present template.
 
     The environment is compared, not the template hash: a paused Deployment has no ReplicaSet for its new template yet.
     """
-    return all(pod.env.get(name) == value for name, value in workload.env.items())
+    return not pod.behind and all(pod.env.get(name) == value for name, value in workload.env.items())
 
 
 def cost(pod: Pod) -> int:

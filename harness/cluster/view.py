@@ -229,7 +229,8 @@ class Pod:
     ``created`` is when the object was made, on the same clock, None if nobody says.
     ``template`` names the ReplicaSet (pod-template-hash); ``env`` is the environment its container was created with.
     ``node`` is None while Pending. ``reason`` is why it does not run, as kubectl's STATUS column has it
-    (``CrashLoopBackOff``), "" if nobody says.
+    (``CrashLoopBackOff``), "" if nobody says. ``behind``: it lacks a change that somebody else has made to its
+    workload's template while we held the rollout.
     """
 
     name: str
@@ -247,6 +248,7 @@ class Pod:
     env: Mapping[str, str] = field(default_factory=dict)
     reason: str = ""
     created: float | None = None
+    behind: bool = False
 
     @property
     def active(self) -> bool:

@@ -23,7 +23,7 @@ from harness.cluster import (
 )
 from harness.cluster.addresses import split_list
 from harness.cluster.deployed import Installation
-from harness.cluster.rollout_order import is_updated
+from harness.cluster.rollout_order import BRAKE, is_updated
 from harness.errors import Inconclusive, StepFailed
 from harness.executor import Reply, Timing, WaitTimeout
 from harness.executors.door import FIELD_MANAGER, PAUSE, Door, Failure, Object, Objects
@@ -121,7 +121,7 @@ class Changer:
             f"{', '.join(sorted(fields))}",
             why="what was planned was planned for it as it was",
             todo=managers.way_out(item["metadata"])
-            + ", which rolls out that change, too" * (item["spec"].get("paused") is True),
+            + ", which rolls out that change, too, unless it is taken back" * (item["spec"].get("paused") is True),
         )
 
     def node(self, name: str, patch: Object) -> None:
@@ -312,6 +312,14 @@ class ClusterExecutor(Door, ABC):
         pods = self._values("Pod", _pod, containers, self.began, labels=chosen)
         own = [item for item, pod in pods if pod.app == CENTRAL]
         held = kube_objects.held_back(central, own, FIELD_MANAGER) if central is not None else ()
+        ours = next((w for w, _ in found if w.name == CENTRAL and w.min_ready_seconds == BRAKE), None)
+        # Admission may change any field of a pod: a difference counts only if the Deployment, too, counts fewer pods.
+        if (
+            central
+            and ours
+            and ours.updated < sum(p.app == CENTRAL and p.active and is_updated(p, ours) for _, p in pods)
+        ):
+            pods = [(o, replace(p, behind=p.app == CENTRAL and bool(kube_objects.lacks(o, central)))) for o, p in pods]
         return Look(
             nodes=tuple([node for _, node in nodes]),
             pods=tuple([pod for _, pod in pods]),

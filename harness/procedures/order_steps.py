@@ -76,9 +76,10 @@ def seen(view: ClusterView, after: tuple[str, ...]) -> tuple[tuple[str, ...], St
     hosts = tuple(dict.fromkeys([*listed, *after, *nb, *sb, *labelled, *(pod.address for pod in pods if pod.address)]))
 
     def made(one: Workload | Pod) -> int:
-        """Its NODE_IPS; in another order than ``after``, or with another variable, it is one more kind."""
+        """Its NODE_IPS; in another order than ``after``, or with another change, it is one more kind."""
         other = {*_addresses(one)} == {*after} and one.env.get("NODE_IPS") != join_list(after)
         strange = any(one.env.get(name) != value for name, value in central.env.items() if name != "NODE_IPS")
+        strange |= isinstance(one, Pod) and one.behind
         return _mask(hosts, _addresses(one)) | other << len(hosts) | strange << len(hosts) + 1
 
     there = {pod.address: made(pod) for pod in pods if pod.node}

@@ -291,7 +291,8 @@ class RollNextPod(Step):
         central, victim = view.workload(CENTRAL), _next_victim(view)
         if central is None or victim is None:
             return view
-        new = replace(victim, env=central.env, annotations={}, ready=True, ready_since=view.at + 100.0 + self.number)
+        since = view.at + 100.0 + self.number
+        new = replace(victim, env=central.env, behind=False, annotations={}, ready=True, ready_since=since)
         newcomer = view.node_at(self.newcomer) if self.newcomer else None
         if newcomer is not None:
             new = replace(new, name=pod_on(newcomer.name), node=newcomer.name, address=newcomer.address)

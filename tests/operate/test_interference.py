@@ -146,9 +146,9 @@ def test_the_pause_is_tried_until_it_holds(
     assert ended.endswith("-> at once: kubectl rollout pause deployment/ovn-central -n kube-system") == bool(end)
 
 
-def change(lab: SimulatedExecutor, **spec: Any) -> None:
+def change(lab: SimulatedExecutor, tag: str = "v1.16.2", **spec: Any) -> None:
     """An upgrade of the chart changes the image."""
-    box = {"name": CENTRAL, "image": "kubeovn/kube-ovn:v1.16.2"}
+    box = {"name": CENTRAL, "image": f"kubeovn/kube-ovn:{tag}"}
     patch = {"spec": {"template": {"spec": {"containers": [box]}}, **spec}}
     lab.kube.store.patch("Deployment", "kube-system", CENTRAL, patch, manager="helm")
 
@@ -160,7 +160,7 @@ def images(lab: SimulatedExecutor) -> set[str]:
 
 @pytest.mark.parametrize("step", ["remove 172.18.0.5 from nb", "roll pod 2 of 3", "resume ovn-central"])
 def test_a_change_that_somebody_makes_while_we_hold_the_rollout_is_not_let_go(
-    lab: SimulatedExecutor, real: KubernetesExecutor, step: str
+    lab: SimulatedExecutor, real: KubernetesExecutor, step: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     def helm(now: Progress) -> None:
         if now.kind == "started" and now.step.title == step:
@@ -170,6 +170,13 @@ def test_a_change_that_somebody_makes_while_we_hold_the_rollout_is_not_let_go(
         run(real, planned(real, "remove", NODES[2]), watch=helm)
     assert images(lab) == {"v1.13.15"}
     assert held(lab)
+    lab.sleep(5.0)
+    assert outdated(lab) >= 2, "the next plan knows that letting go would restart these members"
+    change(lab, "v1.13.15")
+    real.close()
+    again = through_the_door(lab, tmp_path, monkeypatch)
+    run(again, planned(again, "remove", NODES[2]))
+    assert (images(lab), health.all_problems(lab.view())) == ({"v1.13.15"}, [])
 
 
 def test_a_change_that_somebody_holds_back_is_no_part_of_our_plan(
