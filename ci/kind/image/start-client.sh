@@ -9,6 +9,11 @@ for ip in ${OVN_DB_IPS//,/ }; do
   servers+=,$PROTO:[$ip]:${PORT[$1]}
 done
 trap 'kill $! 2>/dev/null; exit 0' TERM INT
+# ovn-controller's `sb-cluster-state-reset`, which a recovery asks for: the session begins anew.
+trap 'kill $! 2>/dev/null' USR1
+mkdir -p /usr/local/bin
+printf '#!/bin/bash\n[ "$*" = "-t ovn-controller sb-cluster-state-reset" ] && kill -USR1 %s\n' $$ >/usr/local/bin/ovn-appctl
+chmod 755 /usr/local/bin/ovn-appctl
 echo "ovn-remote=${servers#,}"
 while true; do
   ovsdb-client "${SSL[@]}" --leader-only monitor "${servers#,}" "${SCHEMA[$1]}" "${TABLE[$1]}" >/dev/null 2>&1 &
