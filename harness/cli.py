@@ -94,7 +94,14 @@ class Application(click.Group):
 
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
         ctx.meta[TYPED] = tuple(args)
-        return super().parse_args(ctx, _as_click_has_it(args))
+        # What people know from kubectl and helm: `help plan`, `version`, --dry-run without a value.
+        if args[:1] == ["help"]:
+            return super().parse_args(ctx, [*args[1:], "--help"])
+        words = [
+            "--dry-run=server" if word == "--dry-run" and after not in ("server", "client", "none") else word
+            for word, after in zip(args, [*args[1:], ""], strict=False)
+        ]
+        return super().parse_args(ctx, ["--version"] if args == ["version"] else words)
 
     def resolve_command(
         self, ctx: click.Context, args: list[str]
@@ -140,18 +147,6 @@ class Application(click.Group):
         sys.exit(code if isinstance(code, int) else ExitCode.OK)
 
 
-def _as_click_has_it(args: Sequence[str]) -> list[str]:
-    """What people know from kubectl and helm: ``help plan``, ``version``, ``--dry-run`` without a value."""
-    if args[:1] == ["help"]:
-        return [*args[1:], "--help"]
-    if args == ["version"]:
-        return ["--version"]
-    return [
-        "--dry-run=server" if word == "--dry-run" and after not in ("server", "client", "none") else word
-        for word, after in zip(args, [*args[1:], ""], strict=False)
-    ]
-
-
 def _called() -> str:
     """How the command is typed: kubectl runs its plugin ``kubectl-ovnswap``."""
     return "kubectl ovnswap" if Path(sys.argv[0]).name.startswith("kubectl-ovnswap") else "ovnswap"
@@ -163,7 +158,8 @@ def _ended(error: BaseException) -> int:
         case OvnswapError():
             if error.__cause__ is not None:
                 _show_traceback(error.__cause__)
-            say(f"ovnswap: {_kind(error)}{error}")
+            kinds = {ExitCode.REFUSED: "refused, nothing was changed: ", ExitCode.NEEDS_ATTENTION: "needs attention: "}
+            say(f"ovnswap: {kinds.get(error.exit_code, '')}{error}")
             return int(error.exit_code)
         case click.exceptions.Exit():
             return error.exit_code
@@ -183,20 +179,16 @@ def _ended(error: BaseException) -> int:
             _show_traceback(error)
             say("ovnswap: there is too little memory for this -> end other programs, or work on another machine")
             return ExitCode.FAILED
-        case WaitTimeout():
-            say(f"ovnswap: {error}")
-            return ExitCode.FAILED
-        case OSError():
-            _show_traceback(error)
+        case WaitTimeout() | OSError():
+            if not isinstance(error, WaitTimeout):
+                _show_traceback(error)
             say(f"ovnswap: {error}")
             return ExitCode.FAILED
         case _:
-            return _bug(error)
-
-
-def _kind(error: OvnswapError) -> str:
-    words = {ExitCode.REFUSED: "refused, nothing was changed: ", ExitCode.NEEDS_ATTENTION: "needs attention: "}
-    return words.get(error.exit_code, "")
+            _show_traceback(error)
+            hint = "" if _wants_debug else "; ovnswap --debug shows where"
+            say(f"ovnswap: {type(error).__name__}: {error}: this is a bug, please report it{hint}")
+            return BUG
 
 
 def _show_traceback(error: BaseException) -> None:
@@ -212,13 +204,6 @@ def _help(error: click.ClickException) -> str:
     if named := re.search(r"'--output': '([\w./-]+\.\w+)' is not", error.format_message()):
         file = f" -> -f {named[1]} writes that file"
     return f"{file} (see {context.command_path} -h)" if context is not None else file
-
-
-def _bug(error: BaseException) -> int:
-    _show_traceback(error)
-    hint = "" if _wants_debug else "; ovnswap --debug shows where"
-    say(f"ovnswap: {type(error).__name__}: {error}: this is a bug, please report it{hint}")
-    return BUG
 
 
 _wants_debug = False

@@ -269,13 +269,6 @@ def removed_everywhere(view: ClusterView, database: Database, host: str, *, igno
     return None
 
 
-def can_spare(view: ClusterView, database: Database, host: str) -> bool:
-    """Whether a majority is left while the server at ``host`` restarts."""
-    configured = members(view, database)
-    alive = live_hosts(view, database).intersection(host_of(entry.address) for entry in configured)
-    return bool(configured) and len(alive - {host}) >= majority(len(configured))
-
-
 def removal_keeps_quorum(view: ClusterView, database: Database, host: str) -> tuple[bool, int, int, int]:
     """(safe, members, live, majority) of the configuration without ``host``: etcd's strict check, which OVSDB lacks.
 

@@ -86,10 +86,13 @@ def _go_back(work: operate.Session, forward: Wanted, back: Wanted) -> Outcome:
 
     Raises :class:`Refused` where none comes, as the node that would return does not run."""
 
-    def opened(view: ClusterView, _plan: Plan) -> bool:
-        return _is_allowed(back, view, work)
+    def is_open(view: ClusterView, _plan: Plan | None = None) -> bool:
+        try:
+            return not make(back, view, work.executor.files).refusals
+        except OvnswapError as error:
+            return isinstance(error, NothingToDo)
 
-    if not _is_allowed(back, view := work.executor.view(), work):
+    if not is_open(view := work.executor.view()):
         returns = view.node(back.spare or back.node) if back.verb != "remove" else None
         if returns is not None and not returns.ready:
             seen = f"{forward.words} can't be undone: {returns.name} is not Ready"
@@ -97,16 +100,7 @@ def _go_back(work: operate.Session, forward: Wanted, back: Wanted) -> Outcome:
             raise Refused(seen, why="it would have to come back as a member", todo=todo)
         say("from here there is no way back: it first goes on until there is one")
         until = "there is a way back from here"
-        outcome = work.carry_out(forward, ends=opened, until=until, patience=operate.SETTLES_IN)
+        outcome = work.carry_out(forward, ends=is_open, until=until, patience=operate.SETTLES_IN)
         if not isinstance(outcome.error, StoppedSafe):
             return outcome
     return work.carry_out(back, back=True)
-
-
-def _is_allowed(wanted: Wanted, view: ClusterView, work: operate.Session) -> bool:
-    try:
-        return not make(wanted, view, work.executor.files).refusals
-    except NothingToDo:
-        return True
-    except OvnswapError:
-        return False

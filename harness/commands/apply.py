@@ -18,7 +18,7 @@ from harness.commands.plan_anew import plan_anew
 from harness.commands.run_options import Run, control_options, traces_options
 from harness.commands.running import Target, run
 from harness.commands.source import ClusterSource
-from harness.commands.traces import conclude, open_journal, record_of, reporter_of
+from harness.commands.traces import RunJournal, conclude, record_of, reporter_of
 from harness.errors import BadInput, Inconclusive, Interrupted, PlanStale, StepFailed, StoppedSafe
 from harness.executor import Executor
 from harness.procedures.plan import Plan
@@ -61,7 +61,7 @@ def _apply(context: click.Context, wanted: Wanted, plan: Plan | None = None, **_
     spec = lab_for(wanted, twin.lab_of(context, source))
     where = source.words()
     journal_path = how.journal_path(source.backend)
-    with closing(open_journal(journal_path)) as journal:
+    with closing(RunJournal(journal_path)) as journal:
         say(f"on: {where}; it is removed afterwards, so nothing asks for confirmation")
         with labs.opened(source, spec) as executor:
             try:

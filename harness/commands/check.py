@@ -123,11 +123,8 @@ def _check(
 
 def _on_the_cluster(executor: KubernetesExecutor) -> list[Check]:
     """Whether the role allows a run, and nobody else holds the lock."""
-    from harness.executors.kube import lease
-
     held = Check("LOCK", OK, "nobody works on this cluster")
-    holder = lease.read(executor.api, executor.installation.namespace)
-    if holder is not None and holder.at_work:
+    if (holder := cluster.lock_of(executor)[0]) is not None and holder.at_work:
         held = Check("LOCK", REFUSED, holder.words(), "two runs at once lose the majority", "wait for it")
     try:
         executor.require(*ROLES)

@@ -16,7 +16,9 @@ from harness.executors import kube
 from harness.util.signals import held
 
 if TYPE_CHECKING:
+    from harness.cluster.run_record import RunRecord
     from harness.executors.kube.executor import KubernetesExecutor
+    from harness.executors.kube.lease import Holder
 
 OPTIONS = ("kube_context", "allow_cluster", "kubeconfig")
 
@@ -58,6 +60,13 @@ def words(executor: KubernetesExecutor) -> str:
     found, connection = executor.installation, executor.api.connection
     release = f"Kube-OVN {found.release}" if found.release else f"Kube-OVN of image {found.image}"
     return f"kube, {connection.context} ({connection.server}, {found.uid}): {release} in {found.namespace}"
+
+
+def lock_of(executor: KubernetesExecutor) -> tuple[Holder | None, tuple[RunRecord, ...]]:
+    """The holder of the cluster's lock, or its last one, and the runs that the cluster remembers, the latest last."""
+    from harness.executors.kube import lease
+
+    return lease.look(executor.api, executor.installation.namespace)
 
 
 def files(executor: KubernetesExecutor, view: ClusterView) -> dict[str, NodeFiles]:

@@ -55,7 +55,7 @@ class RunControl:
     def __init__(self, plan: Plan, conditions: Conditions, say: Callable[[str], None]) -> None:
         """Raises :class:`BadInput` if ``conditions.until`` names no step."""
         self.plan = plan
-        self._conditions = conditions
+        self.conditions = conditions
         self._say = say
         words, titles = conditions.until.casefold(), [step.title.casefold() for step in plan.steps]
         named = [n for n, title in enumerate(titles, 1) if words == title]
@@ -73,8 +73,10 @@ class RunControl:
         self.number = 1
         """The step that is under way."""
         self._bound: Binding | None = None
-        self._view: ClusterView | None = None
-        self._writes = ""
+        self.view: ClusterView | None = None
+        """The latest view of the cluster."""
+        self.writes = ""
+        """How long the writes of a client have waited, if there is one."""
         self._asked = 0.0
         self.gentle = False
         """Whether the first Ctrl-C only asks, as on a real cluster."""
@@ -101,11 +103,6 @@ class RunControl:
         """The step after which the cluster may be left next; None if none comes but the end."""
         return next((n for n in range(self.number, len(self._resting)) if self._resting[n]), None)
 
-    @property
-    def asks(self) -> bool:
-        """Whether it asks before each step, so that nothing may be drawn over the question."""
-        return self._conditions.ask
-
     def stopping(self) -> str:
         """For the operator who watches, in so few words that a narrow terminal has room for the step."""
         at = self.next_rest()
@@ -120,41 +117,33 @@ class RunControl:
 
     def members(self) -> str:
         """How many members were alive at the last look."""
-        if self._view is None:
+        if self.view is None:
             return ""
-        found = [(db.value, Forecast.of(self._view).of_database(db)) for db in DATABASES]
+        found = [(db.value, Forecast.of(self.view).of_database(db)) for db in DATABASES]
         return "alive: " + "  ".join(
             f"{name} {len(one.live.intersection(one.members))} of {len(one.members)}" for name, one in found
         )
 
-    def writes(self) -> str:
-        """How long the writes of a client have waited, if there is one."""
-        return self._writes
-
-    def see(self, view: ClusterView | None) -> None:
-        """Note the latest view of the cluster."""
-        self._view = view
-
     def margins(self, values: Mapping[str, int]) -> None:
         """Note how many servers of each database may still fail."""
         gone = [name for name, value in values.items() if value < 0]
-        if gone and self._conditions.no_majority:
+        if gone and self.conditions.no_majority:
             self.ask(f"{' and '.join(gone)} has no majority")
 
     def waits(self, client: Client) -> None:
         """Note how long the client's writes have waited."""
-        if time.monotonic() - self._asked < ASK_CLIENT and not self._conditions.stall:
+        if time.monotonic() - self._asked < ASK_CLIENT and not self.conditions.stall:
             return
         self._asked, history = time.monotonic(), client.history()
         if unable := not_measured(history):
-            self._writes = "not measured"
-            if self._conditions.stall:
+            self.writes = "not measured"
+            if self.conditions.stall:
                 self.ask(f"--max-stall can't be measured: {unable}")
             return
         stalls = {database: history.longest_stall(database) for database in DATABASES}
-        self._writes = "longest wait so far: " + "  ".join(f"{db} {stall:.1f} s" for db, stall in stalls.items())
+        self.writes = "longest wait so far: " + "  ".join(f"{db} {stall:.1f} s" for db, stall in stalls.items())
         for database, stall in stalls.items():
-            if 0 < self._conditions.stall < stall:
+            if 0 < self.conditions.stall < stall:
                 self.ask(f"a write in {database} has waited for {stall:.0f} s")
 
     def before(self, number: int, view: ClusterView) -> str:
@@ -165,7 +154,7 @@ class RunControl:
             raise StepFailed(other, why="this is another cluster than at the first step", todo=todo)
         self.number = number
         self._resting = self._resting or self.plan.resting_points(view)
-        if self._conditions.finding:
+        if self.conditions.finding:
             own = [target.address for target in (self.plan.old, self.plan.new) if target is not None]
             found = {f"{one.check.id}: {one.check.seen}" for one in forbidding(view, own)}
             new = sorted(found - self._known) if self._known is not None else []
@@ -177,7 +166,7 @@ class RunControl:
         resting = self._resting[number - 1] and all(view.leader(database) is not None for database in DATABASES)
         if number > self._until and resting:
             return f"step {self._until} was the last one wanted"
-        if self._conditions.ask and not self.reason and not self.plan.steps[number - 1].read_only:
+        if self.conditions.ask and not self.reason and not self.plan.steps[number - 1].read_only:
             title = clean(self.plan.steps[number - 1].title)
             place = "the cluster may be left here" if resting else "do not stop here"
             question = f"step {number} of {len(self.plan.steps)}: {title} ({place}): go on?"

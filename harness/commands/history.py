@@ -78,9 +78,7 @@ def _list(options: ClusterOptions, form: str | None, path: Path | None) -> None:
                 found[record.run_id] = record
     if options.kube_context:
         with cluster.opened(options) as executor:
-            from harness.executors.kube import lease
-
-            found |= {one.run_id: one for one in lease.look(executor.api, executor.installation.namespace)[1]}
+            found |= {one.run_id: one for one in cluster.lock_of(executor)[1]}
     records = sorted(found.values(), key=lambda record: record.began or record.run_id)[-SHOWN:]
     if form == "json":
         write(data.dump({"apiVersion": API_VERSION, "kind": "Runs", "items": [r.as_dict() for r in records]}), path)

@@ -6,6 +6,7 @@ import signal
 import threading
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import AbstractContextManager, contextmanager
+from itertools import count
 from types import FrameType
 
 from harness.commands.output import say
@@ -17,28 +18,27 @@ FORCED = 3
 """Number of the signal that stops even the removal of a lab."""
 
 
-class _Stop:
-    """The signal handler. ``heard``: signals received before."""
+def _stopping(heard: int) -> AbstractContextManager[None]:
+    """Handles the signals, of which ``heard`` were received before."""
+    numbers = count(heard + 1)
 
-    def __init__(self, heard: int) -> None:
-        self._count = heard
-
-    def __call__(self, _number: int, _frame: FrameType | None) -> None:
-        self._count += 1
-        if self._count == 1 or self._count >= FORCED:
+    def hear(_number: int, _frame: FrameType | None) -> None:
+        if not 1 < next(numbers) < FORCED:
             raise KeyboardInterrupt
         say("stopping already: what was made is being removed")
+
+    return handled(hear)
 
 
 def stoppable() -> AbstractContextManager[None]:
     """While this is active, the first of :data:`SIGNALS` raises KeyboardInterrupt. The second only prints that the run
     is stopping already; the third raises again."""
-    return handled(_Stop(0))
+    return _stopping(0)
 
 
 def undisturbed() -> AbstractContextManager[None]:
     """For the removal of a lab: the first signal only prints that it is being removed, the second one breaks it off."""
-    return handled(_Stop(1))
+    return _stopping(1)
 
 
 @contextmanager

@@ -28,9 +28,7 @@ _options = together(kubeconfig_options, namespace_option)
 def show(**values: object) -> None:
     """Say who holds the lock, on which host, at which step."""
     with cluster.opened(ClusterOptions.of(values)) as executor:
-        from harness.executors.kube import lease
-
-        holder = lease.read(executor.api, executor.installation.namespace)
+        holder = cluster.lock_of(executor)[0]
     write(holder.words() if holder is not None else "nobody holds the lock", None)
 
 

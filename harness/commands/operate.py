@@ -4,9 +4,9 @@ runs it."""
 from __future__ import annotations
 
 import sys
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import closing, contextmanager
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from functools import cache
 from typing import TYPE_CHECKING, cast
 
@@ -15,30 +15,28 @@ import click
 from harness.cluster import CENTRAL, ClusterView, preflight
 from harness.cluster.addresses import is_ip
 from harness.cluster.database_copy import with_backups
+from harness.cluster.preflight import OK, REFUSED, Check
 from harness.cluster.run_record import DONE, STOPPED, RunRecord
 from harness.commands import cluster
 from harness.commands.control import RunControl, gently
-from harness.commands.dry_run import try_out
 from harness.commands.option_values import ClusterOptions
 from harness.commands.output import say, write
 from harness.commands.plan_anew import plan_anew, require_rehearsal
 from harness.commands.run_options import Run
 from harness.commands.running import Target, run
-from harness.commands.traces import RunJournal, open_journal, record_of, reporter_of
+from harness.commands.traces import RunJournal, record_of, reporter_of
 from harness.diagnosis import forbidding, plan_checks
-from harness.errors import BadInput, ExitCode, Interrupted, Refused, StoppedSafe
+from harness.errors import BadInput, ExitCode, Interrupted, OvnswapError, Refused, StoppedSafe
 from harness.executor import LabExecutor, Reply
 from harness.procedures.plan import Plan
 from harness.procedures.plan_diagnosis import label_of_others
 from harness.procedures.wanted import Wanted
 from harness.report.checklist import checklist
 from harness.report.durations import durations
-from harness.report.live import Reporter
 from harness.report.outcome import Outcome
 from harness.report.plan_text import plan_lines
-from harness.runner import Progress
 from harness.runner.cluster_writes import ClusterWrites
-from harness.steps import Kick, Remove, SetEnv
+from harness.steps import Kick, Label, PauseRollout, Remove, Scale, SetEnv, SetMinReadySeconds, Unlabel
 
 if TYPE_CHECKING:
     from harness.executors.kube.executor import KubernetesExecutor
@@ -52,41 +50,14 @@ SETTLES_IN = 90.0
 ROLES = ("observe", "operate", "clean")
 
 
-class _Noting:
-    """A reporter that also tells the lock which step is under way, and the control whether somebody wants to stop."""
-
-    def __init__(self, reporter: Reporter, lock: Lock, control: RunControl) -> None:
-        self._reporter = reporter
-        self._lock = lock
-        self._control = control
-
-    def __enter__(self) -> _Noting:
-        self._reporter.__enter__()
-        return self
-
-    def __exit__(self, *error: object) -> None:
-        self._reporter.__exit__(*error)
-
-    def __call__(self, progress: Progress) -> None:
-        if progress.kind == "started":
-            self._lock.step = f"{progress.number}/{progress.total} {progress.step.title}"
-        self._reporter(progress)
-
-    def margins(self, values: Mapping[str, int]) -> None:
-        if self._lock.asked_to_stop:
-            self._control.ask(f"{self._lock.asked_to_stop} wants it")
-        self._reporter.margins(values)
-
-
+@dataclass
 class Session:
     """Work on one cluster while nobody else may change it."""
 
-    def __init__(self, executor: KubernetesExecutor, lock: Lock, journal: RunJournal, how: Run) -> None:
-        self.executor = executor
-        self.lock = lock
-        self.where = cluster.words(executor)
-        self._journal = journal
-        self._how = how
+    executor: KubernetesExecutor
+    lock: Lock
+    _journal: RunJournal
+    _how: Run
 
     def carry_out(
         self,
@@ -102,6 +73,8 @@ class Session:
         ``saved`` is a plan that it has to be; ``ends`` says before each step whether to end there, which is when
         ``until`` is so, in words. For ``patience`` seconds it waits for what a run that was cut off leaves behind: an
         election, or a pod that restarts. ``back``: it undoes an earlier run."""
+        from harness.executors.kube import ovsdb_commands, pod_exec
+
         executor, how, journal = self.executor, self._how, self._journal
         if how.conditions.stall and how.no_writes:
             raise BadInput("--max-stall is measured by writes, and --no-writes forbids them", todo="leave out one")
@@ -117,30 +90,27 @@ class Session:
         before = self.lock.runs
         if not made.refusals:
             self.lock.note(record)
+
+        def run_in(pod: str, command: Sequence[str], seconds: float) -> Reply:
+            place = pod_exec.Place(executor.installation.namespace, pod, executor.installation.container)
+            return ovsdb_commands.reply(pod_exec.run(executor.api, place, command, seconds))
+
         with gently(control):
-            reporter = _Noting(reporter_of(made, control, view, journal.path), self.lock, control)
-            outcome = self._run(made, control, reporter, quiet)
+            reporter = reporter_of(made, control, view, journal.path)
+            writes = ClusterWrites(cast(LabExecutor, executor), self.lock.run_id, run_in, self.lock.check)
+            target = Target(
+                cast(LabExecutor, executor) if quiet else writes, "kube", cluster.words(executor), self.lock
+            )
+            try:
+                outcome = run(target, made, journal, reporter, how.pace, control)
+            finally:
+                for by_hand in writes.remove_key():
+                    say(f"a key of ours may be left, which disturbs nobody; to remove it: {by_hand}")
         if executor.api.changed or outcome.error is None:
             self.lock.note(_ended(record, outcome))
         else:  # it has changed nothing: what an earlier run has left stands
             self.lock.remember(before)
         return outcome
-
-    def _run(self, plan: Plan, control: RunControl, reporter: Reporter, quiet: bool) -> Outcome:
-        """Run the plan and judge the end state; ``quiet``: without a client that writes."""
-        from harness.executors.kube import ovsdb_commands, pod_exec
-
-        def run_in(pod: str, command: Sequence[str], seconds: float) -> Reply:
-            place = pod_exec.Place(self.executor.installation.namespace, pod, self.executor.installation.container)
-            return ovsdb_commands.reply(pod_exec.run(self.executor.api, place, command, seconds))
-
-        writes = ClusterWrites(cast(LabExecutor, self.executor), self.lock.run_id, run_in, self.lock.check)
-        lab = Target(cast(LabExecutor, self.executor) if quiet else writes, "kube", self.where)
-        try:
-            return run(lab, plan, self._journal, reporter, self._how.pace, control)
-        finally:
-            for by_hand in writes.remove_key():
-                say(f"a key of ours may be left, which disturbs nobody; to remove it: {by_hand}")
 
     def _confirmed(
         self, wanted: Wanted, saved: Plan | None, patience: float, until: str
@@ -188,7 +158,7 @@ def session(options: ClusterOptions, how: Run) -> Iterator[Session]:
     """See that the whole run is allowed, and keep everybody else off the cluster meanwhile."""
     path = how.journal_path("kube")
     with (
-        closing(open_journal(path)) as journal,
+        closing(RunJournal(path)) as journal,
         cluster.opened(options, backups=how.backups or path.parent / "backups", changes=True) as executor,
     ):
         say(f"on: {cluster.words(executor)}")
@@ -270,3 +240,24 @@ def _ended(record: RunRecord, outcome: Outcome) -> RunRecord:
         said="" if outcome.error is None else outcome.error.seen,
         backups=tuple(line.reply for line in outcome.steps if line.step == "Backup" and line.outcome == "done"),
     )
+
+
+# -- --dry-run=server -------------------------------------------------------------------------------------------------
+TRIED = (Label, Unlabel, Scale, SetEnv, SetMinReadySeconds, PauseRollout)
+"""Steps that are one patch of an object. The others delete pods, or ask ovsdb-servers, which have no dry run."""
+
+
+def try_out(executor: KubernetesExecutor, plan: Plan) -> list[Check]:
+    """What the API server says to each patch, none of which is made. Admission, quotas and permissions count."""
+    checks = []
+    with executor.dry_run():
+        for number, step in enumerate(plan.steps, 1):
+            if type(step) not in TRIED:
+                continue
+            try:
+                step.act(executor, executor.view())
+            except OvnswapError as error:
+                checks.append(Check(f"STEP {number}", REFUSED, f"{step.title}: {error.seen}", error.why, error.todo))
+            else:
+                checks.append(Check(f"STEP {number}", OK, f"{step.title}: the API server would take it"))
+    return checks

@@ -55,20 +55,16 @@ def ways_on(record: RunRecord) -> str:
 
 def looked_at(executor: KubernetesExecutor) -> tuple[ClusterView, dict[str, NodeFiles]]:
     """The cluster with the backups that it remembers, and the files on its nodes."""
-    from harness.executors.kube import lease
-
     view = executor.view()
     files = cluster.files(executor, view)
     if any(ahead(view, database, all_copies(view, files)) for database in DATABASES):
         view = executor.view()  # a file has the writes since the first look, too
-    return with_backups(view, lease.look(executor.api, executor.installation.namespace)[1]), files
+    return with_backups(view, cluster.lock_of(executor)[1]), files
 
 
 def change_on(executor: KubernetesExecutor, view: ClusterView) -> Change | None:
     """The run that is at work on this cluster, or the one that has left something to do."""
-    from harness.executors.kube import lease
-
-    holder, runs = lease.look(executor.api, executor.installation.namespace)
+    holder, runs = cluster.lock_of(executor)
     if holder is not None and holder.at_work:
         known = next((record for record in runs if record.run_id == holder.run_id), None)
         words = f"{known.words}, by " if known is not None else "nothing is changed yet, by "

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass
+from typing import TYPE_CHECKING
 
 from harness.cluster.client_history import History
 from harness.cluster.run_record import utc_now
@@ -20,14 +21,18 @@ from harness.runner.journal import FileJournal
 from harness.runner.recorder import Recorder
 from harness.runner.session import JudgedSession
 
+if TYPE_CHECKING:
+    from harness.executors.kube.lease import Lock
+
 
 @dataclass(frozen=True, slots=True)
 class Target:
-    """Where a plan runs: the executor, the backend's name, and a description for people."""
+    """Where a plan runs: the executor, the backend's name, a description for people, and a real cluster's lock."""
 
     executor: LabExecutor
     backend: str
     where: str
+    lock: Lock | None = None
 
 
 def run(lab: Target, plan: Plan, journal: FileJournal, reporter: Reporter, pace: Pace, control: RunControl) -> Outcome:
@@ -39,9 +44,11 @@ def run(lab: Target, plan: Plan, journal: FileJournal, reporter: Reporter, pace:
     client = lab.executor.client() if Capability.CLIENT in lab.executor.capabilities and not plan.refusals else None
 
     def look(margins: Mapping[str, int]) -> None:
+        if lab.lock is not None and lab.lock.asked_to_stop:
+            control.ask(f"{lab.lock.asked_to_stop} wants it")
         reporter.margins(margins)
         control.margins(margins)
-        control.see(recorder.view)
+        control.view = recorder.view
         if client is not None:
             control.waits(client)
 
@@ -51,6 +58,8 @@ def run(lab: Target, plan: Plan, journal: FileJournal, reporter: Reporter, pace:
     def watch(progress: Progress) -> None:
         recorder.told(progress)
         evidence.told(progress, recorder.view)
+        if lab.lock is not None and progress.kind == "started":
+            lab.lock.step = f"{progress.number}/{progress.total} {progress.step.title}"
         reporter(progress)
 
     error: OvnswapError | None = None

@@ -128,9 +128,8 @@ class ClusterSource:
 
     def _own(self) -> tuple[str, str]:
         """The command that was typed, for a cluster of the user's: by a file, and by a kubeconfig."""
-        context = self.options.kube_context or "NAME"
         typed = same_cluster.typed_with
-        return typed("cluster.txt"), typed("--backend", "kube", "--context", context)
+        return typed("cluster.txt"), typed("--backend", "kube", "--context", self.options.kube_context or "NAME")
 
     def example_lines(self) -> list[str]:
         """The lines above a result that is about an example; none for a cluster that was named."""
@@ -185,12 +184,13 @@ class ClusterSource:
 
     def words(self) -> str:
         """Where the cluster comes from, for people."""
+        names = ", ".join(map(name_of, self.files))
         if self.backend is None:
-            return self._names() or "pasted text"
+            return names or "pasted text"
         if self.is_cluster:
             return f"kube, a real cluster: context {self.options.kube_context or '(none named)'}"
         if self.files:
-            return f"{self.backend}, a lab like the cluster of {self._names()}"
+            return f"{self.backend}, a lab like the cluster of {names}"
         spec = self.spec()
         kubernetes = ".".join(map(str, spec.versions.kubernetes))
         parts = [f"members {spec.members}, spares {spec.spares}"]
@@ -209,9 +209,6 @@ class ClusterSource:
         if self.backend is None or self.is_cluster:
             return ""
         return "a simulated lab" if self.backend == "sim" else f"a lab of {self.backend}"
-
-    def _names(self) -> str:
-        return ", ".join(map(name_of, self.files))
 
 
 def _flag(name: str) -> str:

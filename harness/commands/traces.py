@@ -38,7 +38,11 @@ class RunJournal(FileJournal):
     control: RunControl | None = None
 
     def __init__(self, path: Path) -> None:
-        super().__init__(path, self._complain)
+        """Raises :class:`BadInput` if it can't be written."""
+        try:
+            super().__init__(path, self._complain)
+        except OSError as error:
+            raise BadInput(f"can't write the journal {path}: {error.strerror or error}", todo=_ELSEWHERE) from None
 
     def record(self, event: str, **values: object) -> None:
         try:
@@ -56,14 +60,6 @@ class RunJournal(FileJournal):
         for line in self.missing:
             say(f"not in the journal: {line}")
         super().close()
-
-
-def open_journal(path: Path) -> RunJournal:
-    """Raises :class:`BadInput` if it can't be written."""
-    try:
-        return RunJournal(path)
-    except OSError as error:
-        raise BadInput(f"can't write the journal {path}: {error.strerror or error}", todo=_ELSEWHERE) from None
 
 
 def record_of(how: Run, backend: str, plan: Plan, view: ClusterView) -> RunRecord:
@@ -92,7 +88,7 @@ def user() -> str:
 def reporter_of(plan: Plan, control: RunControl, view: ClusterView, log: Path) -> Reporter:
     """A picture on a terminal, lines elsewhere."""
     console = progress_console()
-    if not may_redraw(console) or control.asks:
+    if not may_redraw(console) or control.conditions.ask:  # nothing may be drawn over a question
         return PlainReporter(say)
     awaited = [step.done_when(view) for step in plan.steps]
     return LiveReporter(console, plan, control, durations(plan, view).seconds, awaited, str(log))

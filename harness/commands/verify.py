@@ -37,10 +37,8 @@ def verify(context: click.Context, /, form: str | None, path: Path | None, detai
     """
     check_writable(path)
     with cluster.opened(ClusterOptions.of(context.params)) as executor:
-        from harness.executors.kube import lease
-
         view, files = looked_at(executor)
-        runs = lease.look(executor.api, executor.installation.namespace)[1]
+        runs = cluster.lock_of(executor)[1]
         last = runs[-1] if runs else None
         if last is None:
             checks = [Check("RUN", OK, "this cluster remembers no run"), *diagnose(view, files)]

@@ -73,7 +73,6 @@ def _property(text: str) -> str:
 
 def summary(all_found: Sequence[GateResult], room: int = SUMMARY_LIMIT, programs: Sequence[str] = ()) -> str:
     """The summary of a job in Markdown, of at most ``room`` bytes. ``programs``: lines about programs that ran."""
-    ran = ["", "```text", *(line.replace("```", "'''") for line in programs), "```"] if programs else []
     lines = ["## ovnswap gate", ""]
     lines += ["| subject | verdict | runs | survives | longest stall | tolerates nothing | no majority |"]
     lines += ["|---|---|---|---|---|---|---|"]
@@ -82,7 +81,7 @@ def summary(all_found: Sequence[GateResult], room: int = SUMMARY_LIMIT, programs
         cells += figures_line(found.figures).removeprefix("survives ").split(", ")
         lines += [f"| {' | '.join(cells)} |"]
     lines += [line for found in all_found for line in ("", *_section(found))]
-    text = "\n".join([*lines, *ran]) + "\n"
+    text = "\n".join([*lines, *(_fenced(programs) if programs else ())]) + "\n"
     data = text.encode()
     if len(data) <= room:
         return text
@@ -95,32 +94,24 @@ def summary(all_found: Sequence[GateResult], room: int = SUMMARY_LIMIT, programs
 
 
 def _section(found: GateResult) -> Iterator[str]:
-    yield f"### {_cell(found.subject.label)}: {spoken(found.verdict)}"
-    yield ""
+    yield from (f"### {_cell(found.subject.label)}: {spoken(found.verdict)}", "")
     yield from (f"- {_cell(clean(reason))}" for reason in found.reasons)
     if found.base_figures is not None:
         yield f"- before ({_cell(found.base)}): {figures_line(found.base_figures)}"
     if found.partial:
         yield f"- partial: {_cell(found.partial)}"
     if found.findings:
-        yield ""
-        yield "| line | rule | level | seen | fix |"
-        yield "|---|---|---|---|---|"
+        yield from ("", "| line | rule | level | seen | fix |", "|---|---|---|---|---|")
         for one in found.findings:
             yield f"| {one.line} | `{one.rule}` | {one.level} | {_cell(one.seen)} | {_cell(one.fix)} |"
     for story in found.stories[:TOLD]:
-        yield ""
-        yield f"<details><summary>{escape(headline(story), quote=False)}</summary>"
-        yield ""
-        yield f"On {story.shape}:"
-        yield ""
-        yield "```text"
-        yield from (line.replace("```", "'''") for line in [*story_lines(story.shortest), *real_lines(story)])
-        yield "```"
-        yield ""
-        yield "</details>"
-    yield ""
-    yield f"verdict: {spoken(found.verdict)}"
+        yield from ("", f"<details><summary>{escape(headline(story), quote=False)}</summary>", "", f"On {story.shape}:")
+        yield from (*_fenced([*story_lines(story.shortest), *real_lines(story)]), "", "</details>")
+    yield from ("", f"verdict: {spoken(found.verdict)}")
+
+
+def _fenced(lines: Sequence[str]) -> list[str]:
+    return ["", "```text", *(line.replace("```", "'''") for line in lines), "```"]
 
 
 def _cell(text: str) -> str:

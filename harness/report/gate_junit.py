@@ -43,11 +43,10 @@ def _suite(found: GateResult) -> ElementTree.Element:
     if found.base:
         cases.append(_case(found, f"no worse than {found.base}", "; ".join(found.worse), "\n".join(found.worse), 0.0))
     failed = sum(case.find("failure") is not None for case in cases)
-    suite = ElementTree.Element("testsuite", name=_legal(found.subject.label), tests=str(len(cases)))
-    suite.set("failures", str(failed))
-    suite.set("errors", "0")
-    suite.set("skipped", str(sum(case.find("skipped") is not None for case in cases)))
-    suite.set("time", f"{found.seconds:.1f}")
+    skipped = sum(case.find("skipped") is not None for case in cases)
+    told = {"tests": str(len(cases)), "failures": str(failed), "errors": "0", "skipped": str(skipped)}
+    told["time"] = f"{found.seconds:.1f}"
+    suite = ElementTree.Element("testsuite", {"name": _legal(found.subject.label), **told})
     suite.extend(cases)
     return suite
 

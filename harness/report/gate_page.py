@@ -38,14 +38,15 @@ def gate_page(all_found: Sequence[GateResult]) -> Page:
     rows = [(name, f"{s.name}: {s.words}", str(s.tried), str(s.bad), "yes" if s.whole else "no") for name, s in tried]
     bad = frozenset(number for number, (_, stage) in enumerate(tried) if stage.bad)
     heads = ("subject", "what was tried", "runs", "end badly", "complete")
-    stages = _of_one("What was tried", heads, rows, bad, len(all_found))
+    first = 0 if several else 1  # the first column is left out where it would say the same in each row
+    stages = Table("What was tried", heads[first:], tuple(row[first:] for row in rows), bad)
     return Page(
         title="gate: " + ", ".join(found.subject.label for found in all_found),
         verdict=spoken(overall(all_found)),
         summary="; ".join((f"{f.subject.label}: " if several else "") + brief(f) for f in all_found),
         facts=tuple(_facts(all_found)),
         replay=tuple(line for line in lines if line),
-        tables=tuple(table for table in (_findings(all_found), stages) if table.rows),
+        tables=tuple(table for table in (_findings(all_found, first), stages) if table.rows),
         runs=tuple(runs),
         notes=tuple(notes),
     )
@@ -69,28 +70,14 @@ def _facts(all_found: Sequence[GateResult]) -> Iterator[tuple[str, str]]:
             yield f"before: {found.base}", figures_line(found.base_figures)
 
 
-def _findings(all_found: Sequence[GateResult]) -> Table:
-    """Errors first."""
+def _findings(all_found: Sequence[GateResult], first: int) -> Table:
+    """Errors first; the columns from number ``first`` on."""
     pairs = [(found, one) for found in all_found for one in found.findings]
     pairs.sort(key=lambda pair: pair[1].level != ERROR)
-    rows = [
-        (
-            place_of(found, one.line, one.file),
-            str(one.line),
-            f"{one.level}: {one.rule}",
-            clean(one.seen),
-            clean(one.fix),
-        )
-        for found, one in pairs
-    ]
+    rows = []
+    for found, one in pairs:
+        where = place_of(found, one.line, one.file)
+        rows.append((where, str(one.line), f"{one.level}: {one.rule}", clean(one.seen), clean(one.fix))[first:])
     bad = frozenset(number for number, (_, one) in enumerate(pairs) if one.level == ERROR)
     heads = ("where", "line", "rule", "seen", "what to write")
-    return _of_one("What the rules find in it", heads, rows, bad, len(all_found))
-
-
-def _of_one(
-    caption: str, heads: tuple[str, ...], rows: Sequence[tuple[str, ...]], bad: frozenset[int], subjects: int
-) -> Table:
-    """Without the first column where that would say the same in each row."""
-    first = 1 if subjects == 1 else 0
-    return Table(caption, heads[first:], tuple(row[first:] for row in rows), bad)
+    return Table("What the rules find in it", heads[first:], tuple(rows), bad)

@@ -7,7 +7,7 @@ from dataclasses import replace
 
 from harness.cluster import ClusterView, NodeFiles
 from harness.procedures.plan import Plan, safe_points
-from harness.report.phases import phases_of
+from harness.report.plan_text import phases_of
 from harness.report.typed import typed_lines
 from harness.report.wording import margin, typed_on
 from harness.steps import Step

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+from collections.abc import Iterator
 from dataclasses import replace
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, health
@@ -59,27 +60,25 @@ def judge(
         problems=tuple(health.all_problems(end.view)),
         violations=tuple(others),
         lost=lost,
-        apart=_apart(end, monitor),
+        apart=tuple(_apart(end, monitor)),
         unchecked=tuple(db.value for db in DATABASES if not any(at[0] is db for at, rows in asked if rows is not None)),
     )
 
 
-def _apart(end: EndState, monitor: Monitor) -> tuple[str, ...]:
+def _apart(end: EndState, monitor: Monitor) -> Iterator[str]:
     """What clients wrote during the run to a cluster that was given up, where it is, and how to get it back."""
-    found: list[str] = []
     if end.history is None:
-        return ()
+        return
     for database in DATABASES:
         pair = end.view.leader(database)
         served = (end.rows.get((database, pair[0])) if pair is not None else None) or frozenset()
         written = frozenset(end.history.acknowledged(database)) - served
         for place, rows in monitor.world.given_up(end.view, database).items():
             if many := len(rows & written):
-                found.append(
+                yield (
                     f"{many} rows that clients wrote to the other cluster of {database} are in {place}, and not merged "
                     f"-> restart kube-ovn-controller, which writes again what it knows from Kubernetes"
                 )
-    return tuple(found)
 
 
 def _end(executor: LabExecutor, plan: Plan, history: History | None) -> EndState:

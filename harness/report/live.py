@@ -66,11 +66,11 @@ class PlainReporter:
 class Outlook(Protocol):
     """What a person wants to know of a run that its steps do not say; "" for what nobody knows."""
 
+    writes: str
+    """How long the writes of a client wait."""
+
     def members(self) -> str:
         """How many members are alive."""
-
-    def writes(self) -> str:
-        """How long the writes of a client wait."""
 
     def stopping(self) -> str:
         """Whether one may stop now, and where it would stop."""
@@ -158,6 +158,6 @@ class LiveReporter:
             yield "left", f"about {spoken(rest + sum(self._seconds[number + 1 :]))}"
         may_fail = "  ".join(f"{name} {margin(value)}" for name, value in self._margins.items()) or "not seen yet"
         yield "members", "; ".join(part for part in (self._outlook.members(), f"may fail: {may_fail}") if part)
-        yield "writes", self._outlook.writes()
+        yield "writes", self._outlook.writes
         yield "stop", self._outlook.stopping()
         yield "log", self._log

@@ -101,7 +101,9 @@ def overview(
     """Everything that ``view`` tells, and ``files`` for the nodes whose directories were looked at.
 
     ``change`` is what is known of a run."""
-    nodes = tuple(_node(view, node, (files or {}).get(node.name)) for node in _everyone(view))
+    hosts = {host for database in DATABASES for host in health.member_hosts(view, database)}
+    unknown = (Node("?", host, ready=False) for host in sorted(hosts - {node.address for node in view.nodes}))
+    nodes = tuple(_node(view, node, (files or {}).get(node.name)) for node in (*view.nodes, *unknown))
     found = diagnose(view, files, begun=change is not None)
     change = change or _by_hand(view, files, found)
     if change is not None:
@@ -115,7 +117,12 @@ def overview(
             apart = sorted(wrong, key=lambda check: bool(check.hosts) and own.issuperset(check.hosts))
         if apart and not change.live:
             change = replace(change, first=apart[0].todo, commands=apart[0].commands)
-        found = tuple(check if check in apart else _belonging(check, change) for check in found)
+        # The other findings are part of the change: the way out is its end. The plan for that is allowed, so nothing
+        # that forbids a change stands beside them.
+        todo = "wait for the run" if change.live else f"finish the change: {change.command}"
+        found = tuple(
+            replace(one, todo=todo, commands=()) if one not in apart and needs_way(one) else one for one in found
+        )
     copies = all_copies(view, files or {})
     return StatusReport(tuple(_database(view, db) for db in DATABASES), nodes, found, change, copies)
 
@@ -136,19 +143,12 @@ def _by_hand(view: ClusterView, files: Mapping[str, NodeFiles] | None, found: tu
     )
 
 
-def _belonging(check: Check, change: Change) -> Check:
-    """A finding that is part of a change that is under way: the way out is its end. The plan for that is allowed, so
-    nothing that forbids a change stands beside it."""
-    if not needs_way(check):
-        return check
-    todo = "wait for the run" if change.live else f"finish the change: {change.command}"
-    return replace(check, todo=todo, commands=())
-
-
 def _database(view: ClusterView, database: Database) -> DatabaseRow:
     standing = Forecast.of(view).of_database(database)
     pair = view.leader(database)
     ids = sorted({status.cluster_id[:4] for _, status in view.statuses(database) if status.cluster_id})
+    entries = pair[1].servers if pair else ()
+    matched = [entry.match_index for entry in entries if not entry.is_self and entry.match_index is not None]
     return DatabaseRow(
         name=database.value,
         cluster_id="+".join(ids) or "unknown",
@@ -159,39 +159,23 @@ def _database(view: ClusterView, database: Database) -> DatabaseRow:
         alive=len((standing.live if pair else health.running_hosts(view, database)).intersection(standing.members)),
         quorum=standing.needed,
         tolerates=standing.margin,
-        lag=_lag(view, database),
+        lag=max((pair[1].log_end - 1 - index for index in matched), default=0) if pair else None,
     )
-
-
-def _lag(view: ClusterView, database: Database) -> int | None:
-    pair = view.leader(database)
-    if pair is None:
-        return None
-    leader = pair[1]
-    behind = [
-        leader.log_end - 1 - entry.match_index
-        for entry in leader.servers
-        if not entry.is_self and entry.match_index is not None
-    ]
-    return max(behind, default=0)
-
-
-def _everyone(view: ClusterView) -> tuple[Node, ...]:
-    """The nodes, and one for each raft server whose address belongs to no node."""
-    known = {node.address for node in view.nodes}
-    hosts = {host for database in DATABASES for host in health.member_hosts(view, database)}
-    return (*view.nodes, *(Node("?", host, ready=False) for host in sorted(hosts - known)))
 
 
 def _node(view: ClusterView, node: Node, files: NodeFiles | None) -> NodeRow:
     key, value = view.label
     told = {db.value: _servers(view, db, node.address) for db in DATABASES}
+    pod, shown = view.central_pod(node.name), "-"
+    if pod is not None:
+        running = "NotReady" if pod.phase == "Running" else pod.phase
+        shown = "Terminating" if pod.terminating else "Ready" if pod.ready else running
     return NodeRow(
         name=node.name,
         address=node.address,
         ready=node.ready,
         labelled=node.labels.get(key) == value,
-        pod=_pod(view, node.name),
+        pod=shown,
         in_node_ips=node.address in view.node_ips,
         in_ovn_db_ips={w.name: node.address in split_list(w.env["OVN_DB_IPS"]) for w in clients(view)},
         servers={name: sids for name, (sids, _) in told.items()},
@@ -203,18 +187,6 @@ def _node(view: ClusterView, node: Node, files: NodeFiles | None) -> NodeRow:
 def clients(view: ClusterView) -> tuple[Workload, ...]:
     """The workloads that carry OVN_DB_IPS."""
     return tuple(workload for workload in view.workloads if "OVN_DB_IPS" in workload.env)
-
-
-def _pod(view: ClusterView, node: str) -> str:
-    """The state of the ovn-central pod there."""
-    pod = view.central_pod(node)
-    if pod is None:
-        return "-"
-    if pod.terminating:
-        return "Terminating"
-    if pod.ready:
-        return "Ready"
-    return "NotReady" if pod.phase == "Running" else pod.phase
 
 
 def _servers(view: ClusterView, database: Database, address: str) -> tuple[tuple[str, ...], str]:

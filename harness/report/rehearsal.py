@@ -65,7 +65,16 @@ def replay(case: Case, words: Words, backend: str = "sim") -> str:
     if not saved:
         line += ["--procedure", case.wanted.procedure] if case.wanted.procedure != "guarded" else []
         line += ["--accept-stall"] * case.wanted.accept_stall + ["--mend"] * case.wanted.mend
-    line += _cluster(case.spec, words)
+    spec = case.spec  # it gets options for what differs from USUAL
+    for name in words.froms:
+        line += ["--from", name]
+    if words.froms:
+        line += ["--node-ips", words.node_ips] if words.node_ips else []
+    elif not words.own:
+        line += ["--members", str(spec.members)] if words.own is False or spec.members != USUAL.members else []
+        line += ["--spares", str(spec.spares)] if spec.spares != USUAL.spares else []
+    for fault, node in spec.begin:
+        line += ["--begin", f"{fault}@{node}"]
     is_drawn = backend == "sim" and (case.depth or case.edits or case.turns or case.seed is not None)
     is_open = not (words.froms or case.hits or is_drawn)
     usual = {} if is_open else USUAL.versions.options()  # a calm run would begin with the releases in use
@@ -84,21 +93,6 @@ def replay(case: Case, words: Words, backend: str = "sim") -> str:
     for hit in case.hits:
         line += ["--at", str(hit)]
     return shlex.join([*line, *(["--", *words.arguments] if words.arguments else [])])
-
-
-def _cluster(spec: ClusterSpec, words: Words) -> list[str]:
-    """Options for what differs from :data:`USUAL`."""
-    line: list[str] = []
-    for name in words.froms:
-        line += ["--from", name]
-    if words.froms:
-        line += ["--node-ips", words.node_ips] if words.node_ips else []
-    elif not words.own:
-        line += ["--members", str(spec.members)] if words.own is False or spec.members != USUAL.members else []
-        line += ["--spares", str(spec.spares)] if spec.spares != USUAL.spares else []
-    for fault, node in spec.begin:
-        line += ["--begin", f"{fault}@{node}"]
-    return line
 
 
 def plans_words(total: int, pairs: str, schedules: int) -> str:

@@ -19,8 +19,7 @@ from harness.procedures.plan import Plan, StepForecast
 from harness.procedures.wanted import Wanted
 from harness.report.durations import UNKNOWN, Durations
 from harness.report.folding import folded, wrapped
-from harness.report.phases import phases_of
-from harness.report.plan_text import head_lines, tolerance
+from harness.report.plan_text import head_lines, phases_of, tolerance
 from harness.report.typed import PLACING, CommandLine, typed_steps, undone
 from harness.report.wording import safe_points, typed_on
 from harness.runbook.plan_export import script_data
@@ -97,10 +96,8 @@ def calls(steps: Sequence[Step], view: ClusterView) -> tuple[str, ...]:
     """One command for each step. ``view`` is what the plan was made from."""
     if steps and isinstance(steps[0], ListPods | CheckDirectory):  # the documentation's page, typed as it stands
         return tuple(_typed(step, lines, view) for step, lines in zip(steps, typed_steps(steps, view), strict=True))
-    found: list[str] = []
-    for step, now, lines in zip(steps, foreseen(steps, view), typed_steps(steps, view), strict=True):
-        found.append(step.called(now, first=not found) or _typed(step, lines, view))
-    return tuple(found)
+    each = enumerate(zip(steps, foreseen(steps, view), typed_steps(steps, view), strict=True))
+    return tuple(step.called(now, first=not at) or _typed(step, lines, view) for at, (step, now, lines) in each)
 
 
 def _typed(step: Step, lines: Sequence[CommandLine], view: ClusterView) -> str:

@@ -43,7 +43,7 @@ def test_where_we_are_what_is_next_how_long_and_whether_to_stop() -> None:
     plan = make(Wanted("guarded", "remove", LEAVER), view, lab.files)
     control = RunControl(plan, Conditions(), lambda _line: None)
     control.gentle = True
-    control.see(view)
+    control.view = view
     now = [100.0]
     seconds = [30.0] * len(plan.steps)
     awaited = [f"step {each} is done" for each in range(1, len(plan.steps) + 1)]

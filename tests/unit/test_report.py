@@ -28,8 +28,7 @@ from harness.report.live import LiveReporter, PlainReporter
 from harness.report.markdown import runbook
 from harness.report.outcome import EndLooks, Outcome, outcome_data, outcome_lines
 from harness.report.overview import overview
-from harness.report.phases import phases_of
-from harness.report.plan_text import plan_lines, tolerance
+from harness.report.plan_text import phases_of, plan_lines, tolerance
 from harness.report.script import script
 from harness.report.text import headline
 from harness.report.typed import typed_lines, typed_steps, undone

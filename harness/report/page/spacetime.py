@@ -9,7 +9,7 @@ from markupsafe import Markup
 
 from harness.cluster import DATABASES, Database
 from harness.cluster.recording import Kind, Letter, Mark, Recording
-from harness.report.page.svg import element, group, line, text
+from harness.report.page.svg import element, group, line, picture, text
 
 LEFT = 90.0
 APART = 210.0
@@ -21,15 +21,11 @@ FALL = 8.0
 
 def diagrams(run: Recording) -> list[tuple[Database, Markup]]:
     """One diagram for each database that had messages around the focus."""
-    return [(database, _diagram(run, database)) for database in DATABASES if _letters(run, database)]
+    of = {database: [letter for letter in run.letters if letter.database is database] for database in DATABASES}
+    return [(database, _diagram(run, database, letters)) for database, letters in of.items() if letters]
 
 
-def _letters(run: Recording, database: Database) -> list[Letter]:
-    return [letter for letter in run.letters if letter.database is database]
-
-
-def _diagram(run: Recording, database: Database) -> Markup:
-    letters = _letters(run, database)
+def _diagram(run: Recording, database: Database, letters: list[Letter]) -> Markup:
     known = [lane.host for lane in run.lanes if lane.database is database]
     met = [host for letter in letters for host in (letter.source, letter.target)]
     hosts = list(dict.fromkeys(h for h in (*known, *met) if h in met))
@@ -49,16 +45,7 @@ def _diagram(run: Recording, database: Database) -> Markup:
             across = line(LEFT, y, width, y, f"across {row.kind.value}")
             parts.append(group(across, text(LEFT + 6, y - 3, row.words, f"words {row.kind.value}")))
     words = f"Messages between the servers of {database} around {letters[0].at:.1f} s to {letters[-1].at:.1f} s"
-    return element(
-        "svg",
-        element("title", words),
-        *parts,
-        viewBox=f"0 0 {width:.0f} {height:.0f}",
-        style=f"width:{width:.0f}px",
-        class_="spacetime",
-        role="img",
-        aria_label=words,
-    )
+    return picture("spacetime", words, width, height, *parts, style=f"width:{width:.0f}px")
 
 
 def _arrow(letter: Letter, column: dict[str, float], y: float) -> Markup:

@@ -29,6 +29,14 @@ def number(value: object) -> object:
     return f"{value:.1f}".removesuffix(".0") if isinstance(value, float) else value
 
 
+def picture(
+    class_: str, words: str, width: float, height: float, *children: Markup, style: str | None = None
+) -> Markup:
+    """An ``svg`` element, which ``words`` describe."""
+    title, area = element("title", words), f"0 0 {width:.0f} {height:.0f}"
+    return element("svg", title, *children, viewBox=area, style=style, class_=class_, role="img", aria_label=words)
+
+
 def group(*children: object, **attributes: object) -> Markup:
     return element("g", *children, **attributes)
 

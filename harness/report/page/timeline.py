@@ -11,7 +11,7 @@ from markupsafe import Markup
 
 from harness.cluster import DATABASES, Database
 from harness.cluster.recording import Kind, Lane, Recording, Seen
-from harness.report.page.svg import Scale, box, clock, element, group, line, text
+from harness.report.page.svg import Scale, box, clock, element, group, line, picture, text
 from harness.runner.cluster_writes import not_measured
 
 T = TypeVar("T")
@@ -73,15 +73,7 @@ class _Chart:
         times = [text(x, self._y + 14, at, "small", text_anchor="middle") for x, at in ticks]
         self._row("minutes:seconds", *times, class_="name small")
         words = f"Timeline of the run on {self._run.backend}: steps, faults, servers, margins and the client, by time"
-        return element(
-            "svg",
-            element("title", words),
-            *self._parts,
-            viewBox=f"0 0 {WIDTH:.0f} {self._y:.0f}",
-            class_="timeline",
-            role="img",
-            aria_label=words,
-        )
+        return picture("timeline", words, WIDTH, self._y, *self._parts)
 
     # -- rows -----------------------------------------------------------------------------------------------------
 
