@@ -89,10 +89,12 @@ def compile_into(target: Path) -> None:
     build = target / "build"
     build.mkdir()
     (build / "setup.py").write_text(SETUP, encoding="utf-8")
+    flags = {"CFLAGS": WITHIN, "LDFLAGS": FEW_SEGMENTS}
+    flags = {name: f"{os.environ.get(name, '')} {more}" for name, more in flags.items()}
     subprocess.run(
         [sys.executable, "build/setup.py", *sources],
         cwd=target,
-        env={**os.environ, "PYTHONPATH": str(target), **_with("CFLAGS", WITHIN), **_with("LDFLAGS", FEW_SEGMENTS)},
+        env={**os.environ, "PYTHONPATH": str(target), **flags},
         check=True,
         stdout=subprocess.PIPE,
         stderr=subprocess.STDOUT,
@@ -102,10 +104,6 @@ def compile_into(target: Path) -> None:
     for path in sources:
         shutil.copyfile(ROOT / path, target / path)  # what tracebacks show, and by which to see what is stale
     shutil.copyfile(__file__, target / COMPLETE)
-
-
-def _with(name: str, flags: str) -> dict[str, str]:
-    return {name: f"{os.environ.get(name, '')} {flags}"}
 
 
 def main() -> None:

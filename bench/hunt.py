@@ -16,9 +16,10 @@ from __future__ import annotations
 import argparse
 import sys
 import time
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Sequence
 from contextlib import closing
 from dataclasses import dataclass, replace
+from itertools import product
 from typing import TypeVar
 
 from harness.cluster import DATABASES, ClusterView, Database
@@ -133,13 +134,11 @@ class StateRecorder(Recorder):
                 if leader.term > self._terms.setdefault(database, leader.term):
                     self.elections[self._step] = None
                 self._terms[database] = max(leader.term, self._terms[database])
-                members = "".join(sorted(self._letter(server.address) for server in leader.servers))
+                addresses = (one.address for one in (leader, *leader.servers))
+                own, *members = (self._letters.get(host_of(address), "m") for address in addresses)
                 phase = leader.own_term_committed, leader.change_pending, leader.uncommitted > 0
-                told = f"{self._letter(leader.address)} leads {members} {phase}"
+                told = f"{own} leads {''.join(sorted(members))} {phase}"
             self.states[f"{self._step} {database} {told}, {faults}"] = None
-
-    def _letter(self, address: str) -> str:
-        return self._letters.get(host_of(address), "m")
 
 
 def rehearsed(case: Case) -> RunSummary:
@@ -190,15 +189,12 @@ class _Search:
         new = len({*summary.states} - self.states)
         self.states |= {*summary.states}
         if new and len(summary.case.hits) == 1 and summary.elections:
-            self._followed.append(_Followed(new, spread(list(self._seconds(summary)))))
-
-    def _seconds(self, summary: RunSummary) -> Iterator[Case]:
-        """Another fault at each election that came after the first one."""
-        first = summary.case.hits[0]
-        for step in sorted({first.step, *(step for step in summary.elections if step > first.step)}):
-            for name in self._faults:
-                for node in self._nodes:
-                    yield replace(summary.case, hits=(first, PlannedFault(step, Position.ELECTED, name, node)))
+            # Another fault at each election that came after the first fault.
+            first = summary.case.hits[0]
+            steps = sorted({first.step, *(step for step in summary.elections if step > first.step)})
+            each = product(steps, (Position.ELECTED,), self._faults, self._nodes)
+            cases = [replace(summary.case, hits=(first, PlannedFault(*second))) for second in each]
+            self._followed.append(_Followed(new, spread(cases)))
 
 
 def smallest(summary: RunSummary) -> Shrunk:

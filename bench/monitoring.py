@@ -9,10 +9,10 @@ from __future__ import annotations
 
 import sys
 import time
-from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager
+from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
+from unittest.mock import patch
 
 sys.path.insert(0, str(Path(__file__).parents[1]))
 
@@ -24,13 +24,6 @@ from harness.procedures.wanted import Wanted
 from harness.rehearsal import single_run, verdict
 from harness.rehearsal.case import Case
 from harness.runner.session import Observer
-
-WANTED = {
-    "remove": Wanted("guarded", "remove", "kube-ovn-control-plane3"),
-    "add": Wanted("guarded", "add", "kube-ovn-control-plane{spare}"),
-    "replace": Wanted("guarded", "replace", "kube-ovn-control-plane3", "kube-ovn-control-plane{spare}"),
-}
-
 
 SEED = 1
 
@@ -45,16 +38,6 @@ class Blind(Observer):
         return
 
 
-@contextmanager
-def judged_by(witness: type[Observer], properties: Sequence[type[Any]]) -> Iterator[None]:
-    usual = verdict.Observer, verdict.CATALOGUE
-    verdict.Observer, verdict.CATALOGUE = witness, tuple(properties)  # type: ignore[misc]
-    try:
-        yield
-    finally:
-        verdict.Observer, verdict.CATALOGUE = usual  # type: ignore[misc]
-
-
 WAYS: dict[str, tuple[type[Observer], Sequence[type[Any]]]] = {
     "nobody": (Blind, [WorstMargin]),
     "chronicle": (Observer, [WorstMargin]),
@@ -62,31 +45,20 @@ WAYS: dict[str, tuple[type[Observer], Sequence[type[Any]]]] = {
 }
 
 
-def rehearsal(kind: str, members: int) -> Callable[[], float]:
-    wanted = WANTED[kind]
-    at = str(members + 1)
-    named = Wanted(wanted.procedure, wanted.verb, wanted.node.format(spare=at), wanted.spare.format(spare=at))
-    case = Case(named, ClusterSpec(members=members, spares=kind != "remove"), seed=SEED)
-
-    def run() -> float:
-        began = time.process_time()
-        single_run.run(case)
-        return (time.process_time() - began) * 1000
-
-    return run
-
-
 def main() -> None:
     runs = int(sys.argv[1]) if len(sys.argv) > 1 else 7
     print(f"{'guarded':<10}{'nodes':>6}{'nobody':>11}{'chronicle':>12}{'':>7}{'all':>11}{'':>7}")
-    for kind in WANTED:
+    for kind in ("remove", "add", "replace"):
         for members in (3, 5):
-            run = rehearsal(kind, members)
+            old, spare = "kube-ovn-control-plane3", f"kube-ovn-control-plane{members + 1}"
+            wanted = Wanted("guarded", kind, spare if kind == "add" else old, spare if kind == "replace" else "")
+            case = Case(wanted, ClusterSpec(members=members, spares=kind != "remove"), seed=SEED)
             took: dict[str, list[float]] = {way: [] for way in WAYS}
-            for _ in range(runs):
-                for way, (witness, properties) in WAYS.items():
-                    with judged_by(witness, properties):
-                        took[way].append(run())
+            for way, (observer, properties) in [*WAYS.items()] * runs:
+                with patch.multiple(verdict, Observer=observer, CATALOGUE=tuple(properties)):
+                    began = time.process_time()
+                    single_run.run(case)
+                    took[way].append((time.process_time() - began) * 1000)
             best = {way: min(found) for way, found in took.items()}
             more = {way: f"{100 * (ms / best['nobody'] - 1):+.0f} %" for way, ms in best.items()}
             figures = f"{best['chronicle']:>9.0f} ms{more['chronicle']:>7}{best['all']:>8.0f} ms{more['all']:>7}"

@@ -11,6 +11,7 @@ from __future__ import annotations
 import sys
 import time
 from collections.abc import Callable
+from contextlib import closing
 from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).parents[1]))
@@ -22,7 +23,7 @@ from harness.cluster.spec import ClusterSpec
 from harness.executors.sim.executor import SimulatedExecutor
 from harness.procedures import guarded
 from harness.procedures.plan import Plan
-from harness.runner import Progress, Runner
+from harness.runner import Runner
 
 SWAPS: dict[str, Callable[[ClusterView, str, str], Plan]] = {
     "remove": lambda view, old, _spare: guarded.remove(view, old),
@@ -31,32 +32,16 @@ SWAPS: dict[str, Callable[[ClusterView, str, str], Plan]] = {
 }
 
 
-def prepared(members: int, kind: str, *, client: bool) -> tuple[SimulatedExecutor, Callable[[], object]]:
-    """A cluster, if wanted with a client that writes, and a function that plans and runs a guarded swap on it."""
-    executor = SimulatedExecutor(ClusterSpec(members=members, spares=kind != "remove"))
-    view = executor.view()
-    old, spare = view.labelled()[-1].name, view.nodes[-1].name
-    if client:
-        executor.client().start()
-
-    def run() -> object:
-        return Runner(executor, SWAPS[kind](view, old, spare), watch=silent).run()
-
-    return executor, run
-
-
 def swap(members: int, kind: str, *, client: bool) -> tuple[float, float]:
-    """(milliseconds of CPU, cluster seconds) of one guarded swap."""
-    executor, run = prepared(members, kind, client=client)
-    began, cpu = executor.now(), time.process_time()
-    run()
-    took = (time.process_time() - cpu) * 1000, executor.now() - began
-    executor.close()
-    return took
-
-
-def silent(_progress: Progress) -> None:
-    return
+    """(milliseconds of CPU, cluster seconds) of one guarded swap, if wanted with a client that writes."""
+    with closing(SimulatedExecutor(ClusterSpec(members=members, spares=kind != "remove"))) as executor:
+        view = executor.view()
+        old, spare = view.labelled()[-1].name, view.nodes[-1].name
+        if client:
+            executor.client().start()
+        began, cpu = executor.now(), time.process_time()
+        Runner(executor, SWAPS[kind](view, old, spare), watch=lambda _progress: None).run()
+        return (time.process_time() - cpu) * 1000, executor.now() - began
 
 
 def main() -> None:

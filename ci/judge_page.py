@@ -32,8 +32,9 @@ from harness.rehearsal.fault_catalogue import FAULTS  # noqa: E402
 from harness.rehearsal.single_run import RunSummary, Verdict  # noqa: E402
 from harness.rehearsal.statistics import Failing, Tally, cells  # noqa: E402
 from harness.report.rehearsal import replay, subject  # noqa: E402
-from harness.search import shrink, single_faults, worker_pool  # noqa: E402
+from harness.search import shrink, worker_pool  # noqa: E402
 from harness.search.rehearse import Words  # noqa: E402
+from harness.search.single_faults import single_faults, spread, survey
 from harness.util.shell import clean  # noqa: E402
 
 KEPT = ROOT / "scenarios" / "judged.json"
@@ -70,18 +71,15 @@ class Judged:
 
 def judge(size: int, most: int, jobs: int) -> None:
     """Judge all procedures on clusters of ``size`` nodes."""
-    procedures = [to_judge(case, most) for case in asked() if row_of(case)["nodes"] == size]
+    procedures = []
+    for case in (one for one in asked() if row_of(one)["nodes"] == size):
+        plans = spread(list(single_faults(case, survey(case), tuple(FAULTS.values()))))
+        procedures.append(Judged(case, plans, plans[: most or None]))
     play(procedures, jobs)
     tell(procedures, jobs)
     for one in procedures:
-        keep(row_from(one))
-
-
-def to_judge(case: Case, most: int) -> Judged:
-    plans = single_faults.spread(
-        list(single_faults.single_faults(case, single_faults.survey(case), tuple(FAULTS.values())))
-    )
-    return Judged(case, plans, plans[:most] if most else plans)
+        sample = f"a sample of {one.tally.runs}" if one.tally.runs < len(one.plans) else ""
+        keep(row(single_run.run(one.case, tell=True), one.tally, len(one.plans), sample))
 
 
 def play(procedures: Sequence[Judged], jobs: int) -> None:
@@ -113,11 +111,6 @@ def tell(procedures: Sequence[Judged], jobs: int) -> None:
     for way, shrunk in zip(ways, worker_pool.ordered_map(shortest, [way.shortest for way in ways], jobs), strict=True):
         way.shortest = shrunk.summary
     print(f"{len(ways)} stories made short in {time.monotonic() - began:.0f} s", flush=True)
-
-
-def row_from(one: Judged) -> dict[str, object]:
-    sample = f"a sample of {one.tally.runs}" if one.tally.runs < len(one.plans) else ""
-    return row(single_run.run(one.case, tell=True), one.tally, len(one.plans), sample)
 
 
 def keep(found: dict[str, object]) -> None:
@@ -166,7 +159,15 @@ def row(undisturbed: RunSummary, tally: Tally, there_are: int, partial: str) -> 
         },
         "worst": {name: round(worst.seconds) for name, worst in tally.worst.items()},
         "failing": [_failing(one) for one in tally.failing],
-        "laidWays": [_laid(one) for one in tally.laid],
+        "laidWays": [
+            {
+                "what": clean(one.words),
+                "excuse": one.excuse,
+                "runs": one.count,
+                "faults": dict(one.troubles.most_common()),
+            }
+            for one in tally.laid
+        ],
     }
 
 
@@ -180,15 +181,6 @@ def _failing(failing: Failing) -> dict[str, Any]:
         "faults": dict(failing.troubles.most_common()),
         "replay": replay(case, words),
         "ovsdb": replay(case, words, "ovsdb"),
-    }
-
-
-def _laid(laid: Failing) -> dict[str, Any]:
-    return {
-        "what": clean(laid.words),
-        "excuse": laid.excuse,
-        "runs": laid.count,
-        "faults": dict(laid.troubles.most_common()),
     }
 
 

@@ -15,7 +15,7 @@ from typing import Any
 
 from harness.errors import BadInput
 from harness.mutation.clusters import MutantCluster
-from harness.mutation.runs import EQUIVALENT, LINT, LIVES, MONITOR, RUN, MutantResult
+from harness.mutation.runs import EQUIVALENT, LINT, LIVES, MONITOR, RUN
 from harness.mutation.scoring import Score
 from harness.rehearsal.case import Case, PlannedFault
 from harness.rehearsal.step_contracts import ACTS, DONE
@@ -88,33 +88,20 @@ def _mutants(data: Mapping[str, Mapping[str, Any]]) -> dict[str, Known]:
     found = {}
     for name, one in data.items():
         how = next(how for how in _HOWS if how in one)
-        faults = tuple(one.get("faults", ()))
-        found[name] = Known(
-            how,
-            _by(how, one[how]) if how != LIVES else "",
-            one.get("runs", 0),
-            one.get("on", ""),
-            faults,
-            one.get("seed"),
-        )
+        by = one[how] if how != LIVES else ""
+        if how == MONITOR:  # old records call the contract of steps M1 and M2
+            by = OLD_NAMES.get(by[:2], by[:2]) + by[2:]
+        found[name] = Known(how, by, one.get("runs", 0), one.get("on", ""), (*one.get("faults", ()),), one.get("seed"))
     return found
-
-
-def _by(how: str, words: str) -> str:
-    """Why a mutant was killed. Old records call the contract of steps M1 and M2."""
-    return OLD_NAMES.get(words[:2], words[:2]) + words[2:] if how == MONITOR else words
 
 
 def of(score: Score, cpu: float) -> Record:
     """What was just measured, in the order of mutants that ``score`` has."""
-    return Record(score.label, round(cpu, 1), {fate.mutation: _known(fate) for fate in score.fates})
-
-
-def _known(fate: MutantResult) -> Known:
-    if fate.how in (RUN, MONITOR):
-        hits = tuple(str(hit) for hit in fate.case.hits)
-        return Known(fate.how, fate.by, fate.runs, fate.ground, hits, fate.case.seed)
-    return Known(fate.how, fate.by, fate.runs)
+    mutants = {}
+    for fate in score.fates:
+        run = (fate.ground, (*map(str, fate.case.hits),), fate.case.seed) if fate.how in (RUN, MONITOR) else ()
+        mutants[fate.mutation] = Known(fate.how, fate.by, fate.runs, *run)
+    return Record(score.label, round(cpu, 1), mutants)
 
 
 def written(records: Mapping[str, Record]) -> str:

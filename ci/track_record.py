@@ -100,7 +100,7 @@ def replay(entries: tuple[corpus.Entry, ...], backends: list[str]) -> list[str]:
     pytest.main([*quiet, "--collect-only", "-qq", *functions], plugins=[outcomes])
     tests = [test for test in outcomes.known if any(concerns(test, *begin) for begin in begins)]
     pytest.main([*quiet, *tests], plugins=[outcomes])
-    days = read_days()
+    days = json.loads(DAYS.read_text(encoding="utf-8")) if DAYS.exists() else {}
     today, missing = datetime.now(UTC).date().isoformat(), []
     for entry in entries:
         for backend in (name for name in backends if name in entry.backends()):
@@ -113,10 +113,6 @@ def replay(entries: tuple[corpus.Entry, ...], backends: list[str]) -> list[str]:
     kept = {name: days[name] for name in sorted(days) if name in known}
     DAYS.write_text(json.dumps(kept, indent=1, sort_keys=True) + "\n", encoding="utf-8")
     return missing
-
-
-def read_days() -> dict[str, dict[str, str]]:
-    return json.loads(DAYS.read_text(encoding="utf-8")) if DAYS.exists() else {}
 
 
 def main(backends: list[str]) -> int:

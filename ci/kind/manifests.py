@@ -35,7 +35,8 @@ def main() -> None:
     profile = kube_ovn_profile(given.release)
     items = objects(given.image, profile, minor, given.node_ips, given.placement, given.ssl)
     for item in items:
-        put_into(given.namespace, item)
+        for named in (item["metadata"], *item.get("subjects", ())):  # the object, and the accounts that it refers to
+            named["namespace"] = given.namespace
     json.dump({"apiVersion": "v1", "kind": "List", "items": items}, sys.stdout, indent=1)
 
 
@@ -78,12 +79,6 @@ def for_the_lab(workload: Object, minor: int) -> Object:
     return workload
 
 
-def put_into(namespace: str, item: Object) -> None:
-    """Put the object, and the accounts that it refers to, into ``namespace``."""
-    for named in (item["metadata"], *item.get("subjects", ())):
-        named["namespace"] = namespace
-
-
 def with_keys(workload: Object, ssl: bool) -> Object:
     """Mount the secret with TLS keys. Like Kube-OVN's, it is optional and always mounted; ENABLE_SSL says whether it is
     used."""
@@ -102,18 +97,12 @@ def permissions() -> list[Object]:
     """Roles for the leader checker, which labels its own pod."""
     rules = [{"apiGroups": [""], "resources": ["pods"], "verbs": ["get", "patch"]}]
     ref = {"apiGroup": "rbac.authorization.k8s.io", "kind": "Role", "name": "ovn-ovs"}
-    subject = {"kind": "ServiceAccount", "name": "ovn-ovs"}
+    binding = {"roleRef": ref, "subjects": [{"kind": "ServiceAccount", "name": "ovn-ovs"}]}
     rbac = "rbac.authorization.k8s.io/v1"
     return [
-        {"apiVersion": "v1", "kind": "ServiceAccount", "metadata": _meta("ovn-ovs")},
-        {"apiVersion": rbac, "kind": "Role", "metadata": _meta("ovn-ovs"), "rules": rules},
-        {
-            "apiVersion": rbac,
-            "kind": "RoleBinding",
-            "metadata": _meta("ovn-ovs"),
-            "roleRef": ref,
-            "subjects": [subject],
-        },
+        {"apiVersion": "v1", "kind": "ServiceAccount", "metadata": {"name": "ovn-ovs"}},
+        {"apiVersion": rbac, "kind": "Role", "metadata": {"name": "ovn-ovs"}, "rules": rules},
+        {"apiVersion": rbac, "kind": "RoleBinding", "metadata": {"name": "ovn-ovs"}, **binding},
     ]
 
 
@@ -121,17 +110,13 @@ def service(database: str, port: int) -> Object:
     return {
         "apiVersion": "v1",
         "kind": "Service",
-        "metadata": _meta(f"ovn-{database}"),
+        "metadata": {"name": f"ovn-{database}"},
         "spec": {
             "type": "ClusterIP",
             "ports": [{"name": f"ovn-{database}", "protocol": "TCP", "port": port, "targetPort": port}],
             "selector": {"app": "ovn-central", f"ovn-{database}-leader": "true"},
         },
     }
-
-
-def _meta(name: str) -> Object:
-    return {"name": name}
 
 
 if __name__ == "__main__":
