@@ -38,13 +38,18 @@ def read_cluster(
     Raises :class:`harness.errors.BadInput` naming the text and its line where two contradict each other, or all tell
     too little.
     """
-    newest, outdated = _newest(texts)
-    gathered = gather(newest)
-    older = []
-    for text in texts:
-        if text not in newest:
-            with suppress(BadInput):  # nothing is taken from it
-                older.append(gather([text]))
+    # Of cluster files (ovnswap collect) only the newest counts: each tells of the whole cluster, and what a server said
+    # before it fell silent would count as news.
+    made = {text: at for text in texts if (at := made_at(text.content)) is not None}
+    last = max(made, key=lambda text: made[text], default=None)
+    old = {text: at for text, at in made.items() if last is not None and at < made[last]}
+    gathered = gather([text for text in texts if text not in old])
+    older, outdated = [], []
+    for text, at in old.items():
+        cause = f"older than {last and last.name}, which tells of the whole cluster"
+        outdated.append(Unread(text.name, 1, f"{at:%Y-%m-%d %H:%M:%S} UTC", cause))
+        with suppress(BadInput):  # nothing is taken from it
+            older.append(gather([text]))
     check_one_cluster([gathered, *older])
     if strict and gathered.strangers:
         raise gathered.strangers[0][1]
@@ -55,17 +60,3 @@ def read_cluster(
             raise gathered.strangers[0][1] from None  # most likely the text that was to have what is missing
         raise
     return replace(found, unread=(*outdated, *found.unread))
-
-
-def _newest(texts: Sequence[Text]) -> tuple[list[Text], tuple[Unread, ...]]:
-    """``texts`` without cluster files (``ovnswap collect``) that are older than another one: each tells of the whole
-    cluster, and what a server said before it fell silent would count as news."""
-    made = {text: at for text in texts if (at := made_at(text.content)) is not None}
-    last = max(made, key=lambda text: made[text], default=None)
-    old = {text: at for text, at in made.items() if last is not None and at < made[last]}
-    unread = (
-        Unread(text.name, 1, f"{at:%Y-%m-%d %H:%M:%S} UTC", f"older than {last.name}, which tells of the whole cluster")
-        for text, at in old.items()
-        if last is not None
-    )
-    return [text for text in texts if text not in old], tuple(unread)

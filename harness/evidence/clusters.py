@@ -36,7 +36,7 @@ def check_one_cluster(texts: Iterable[Gathered]) -> None:
     groups.sort(key=lambda group: (group[0].source.name, group[0].source.line))
     for number, group in enumerate(groups):
         for other in groups[number + 1 :]:
-            if _families(group) & _families(other) or (_has_status(group) and _has_status(other)):
+            if _kinds(group) & _kinds(other):
                 raise other[0].source.refused(
                     f"{_told(other[0])}, and {_told(group[0])} at {group[0].source}: these are two clusters",
                     why="the texts share no address, id or name",
@@ -60,12 +60,10 @@ def _parts(found: Gathered) -> Iterator[_Part]:
             yield _Part(nodes.source, "the node listing", frozenset(named))
 
 
-def _has_status(group: list[_Part]) -> bool:
-    return any(part.what.endswith("status") and part.addresses for part in group)
-
-
-def _families(group: list[_Part]) -> set[bool]:
-    return {":" in address for part in group for address in part.addresses}
+def _kinds(group: list[_Part]) -> set[str]:
+    """The families of the group's addresses, and "status" if it has a status with addresses."""
+    families = {"IPv6" if ":" in address else "IPv4" for part in group for address in part.addresses}
+    return families | {"status" for part in group if part.what.endswith("status") and part.addresses}
 
 
 def _told(part: _Part) -> str:

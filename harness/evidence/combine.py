@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Fact, Node, NodeFiles, Report, Versions
@@ -80,10 +80,9 @@ def combined(
     usual = {"NODE_IPS": join_list(order), **({"ENABLE_SSL": found.enable_ssl[-1]} if found.enable_ssl else {})}
     pods = tuple(row.pod if row.pod.env or row.pod.app != CENTRAL else replace(row.pod, env=usual) for row in listed)
     objects, clients_seen = workloads(found, told, pods, (len(hosts), len(everyone)), usual["NODE_IPS"], where)
-    seen = {row.node.name for row in rows if row.labels_known}
     without = [row for row in rows if not row.node.address and row.node.name not in names]
-    # That of the oldest kubelet. The API server may be newer (Kubernetes' version skew policy), so that an old one does
-    # not tell how it chooses pods.
+    # The release of the oldest kubelet. The API server may be newer (Kubernetes' version skew policy), so an old
+    # kubelet does not tell how pods are chosen.
     release = min((row.kubernetes for row in rows), default=Versions().kubernetes)
     known = {
         Fact.NODE_IPS: bool(addresses),
@@ -97,12 +96,16 @@ def combined(
     }
     known[Fact.LABELLED] = all(row.labels_known for row in rows) and all(map(known.get, (Fact.LABEL, Fact.NODES)))
     between = worth(found, everyone, pods, members.overruled(found.answers, reports, place))
+    # Where the label is not known, or not the labels of a node, the nodes that run ovn-central have it.
+    labelled = names | {node.name for node in ended if node.address in order}
+    labelled -= {row.node.name for row in rows if row.labels_known and Fact.LABEL in told.known}
+    label = dict([told.label])
     view = ClusterView(
         at=0.0,
         namespace=where,
         label=told.label,
         directory=told.directory,
-        nodes=_labelled(everyone, [*hosts, *(node for node in ended if node.address in order)], told, seen),
+        nodes=tuple(replace(one, labels={**one.labels, **label}) if one.name in labelled else one for one in everyone),
         pods=pods,
         workloads=objects,
         reports=reports,
@@ -203,16 +206,13 @@ def _hosts(listed: Sequence[PodRow], rows: Sequence[NodeRow]) -> tuple[tuple[Nod
             raise row.source.refused(why, why="ovn-central uses the node's address, once on each", todo=todo)
     if listed and not (first or rows):
         raise BadInput("there is no ovn-central pod with an address", todo="wait until the pods run")
-    ready = {row.node.name: row.node for row in rows}
+    ready = {row.node.name: row.node.ready for row in rows}
     over = {str(row.pod.node): row for row in central if row.pod.node not in first and row.pod.address not in at}
-    runs, ended = (
-        tuple(
-            Node(node, str(row.pod.address), ready=ready[node].ready if node in ready else True)
-            for node, row in some.items()
-        )
-        for some in (first, over)
-    )
-    return runs, ended
+
+    def nodes(some: Mapping[str, PodRow]) -> tuple[Node, ...]:
+        return tuple(Node(name, str(row.pod.address), ready=ready.get(name, True)) for name, row in some.items())
+
+    return nodes(first), nodes(over)
 
 
 def _everyone(hosts: Sequence[Node], rows: Sequence[NodeRow], listed: tuple[str, ...]) -> tuple[Node, ...]:
@@ -255,20 +255,6 @@ def _everyone(hosts: Sequence[Node], rows: Sequence[NodeRow], listed: tuple[str,
 _OWN = "ovn-central uses the node's own address"
 
 
-def _labelled(
-    nodes: Sequence[Node], hosts: Sequence[Node], told: Installation, seen: Collection[str]
-) -> tuple[Node, ...]:
-    """Where the label is not known, or not the labels of a node, the nodes that run ovn-central have it.
-
-    ``seen`` are the nodes whose labels a text has.
-    """
-    names = {host.name for host in hosts}
-    if Fact.LABEL in told.known:
-        names.difference_update(seen)
-    key, value = told.label
-    return tuple(replace(n, labels={**n.labels, key: value}) if n.name in names else n for n in nodes)
-
-
 # -- servers ---------------------------------------------------------------------------------------------------------
 
 
@@ -284,27 +270,31 @@ def _only_errors(found: Gathered, namespace: str) -> None:
 
 
 def _reports(
-    found: Gathered,
-    place: Place,
-    listed: Sequence[PodRow],
-    everyone: Sequence[Node],
-    hosts: int | None,
-    namespace: str,
+    found: Gathered, place: Place, listed: Sequence[PodRow], nodes: Sequence[Node], hosts: int | None, namespace: str
 ) -> tuple[Report, ...]:
     """What holds of each server. ``hosts``: how many nodes run ovn-central; None if one server's status is enough."""
     reports = members.reports(found.answers, place)
     if hosts is not None:
-        _both_databases(found, reports, hosts, namespace, all(node.ready for node in everyone))
+        _both_databases(found, reports, hosts, namespace, all(node.ready for node in nodes))
     reports = members.with_storage(reports, found.storage, found.answers, place)
-    reports = _without_replaced(reports, listed, everyone)
+    # Servers that others still hear from are left out if their pods have just been replaced: there is no pod on their
+    # nodes, and as many pods wait for a node.
+    central = [row.pod for row in listed if row.pod.app == CENTRAL and row.pod.active]
+    at = {node.address for node in nodes if any(pod.node == node.name for pod in central)}
+    at |= {str(pod.address) for pod in central}
+    gone = {host_of(one.status.address) for one in reports if one.derived and one.status is not None} - at
+    if len(gone) <= sum(pod.node is None for pod in central):
+        reports = tuple(
+            one for one in reports if not (one.derived and one.status and host_of(one.status.address) in gone)
+        )
     if listed:
-        _complete(reports, listed, everyone, namespace)
+        _complete(reports, listed, nodes, namespace)
     return reports
 
 
 def _both_databases(found: Gathered, reports: Sequence[Report], hosts: int, namespace: str, all_up: bool) -> None:
-    """Raises :class:`BadInput` if of a database nothing is known. That no server has a status to give is known only if
-    as many were asked as there are ``hosts``."""
+    """Raises :class:`BadInput` if a database has no status, unless as many servers were asked as there are ``hosts``:
+    only then is it known that no server has a status to give."""
     told = {database: [report for report in reports if report.database is database] for database in DATABASES}
     missing = [db for db, own in told.items() if len(own) < hosts and all(report.status is None for report in own)]
     for database in missing:
@@ -321,18 +311,6 @@ def _both_databases(found: Gathered, reports: Sequence[Report], hosts: int, name
         if found.others:
             raise found.others[0].refused()
         raise BadInput(f"no status of {database}", why="both databases must be in order", todo=todo)
-
-
-def _without_replaced(reports: Sequence[Report], listed: Sequence[PodRow], nodes: Sequence[Node]) -> tuple[Report, ...]:
-    """``reports`` without servers that others still hear from, whose pods have just been replaced: there is no pod on
-    their nodes, and as many wait for one."""
-    central = [row.pod for row in listed if row.pod.app == CENTRAL and row.pod.active]
-    at = {node.address for node in nodes if any(pod.node == node.name for pod in central)}
-    at |= {str(pod.address) for pod in central}
-    gone = {host_of(one.status.address) for one in reports if one.derived and one.status is not None} - at
-    if len(gone) > sum(pod.node is None for pod in central):
-        return tuple(reports)
-    return tuple(one for one in reports if not (one.derived and one.status and host_of(one.status.address) in gone))
 
 
 def _complete(reports: Sequence[Report], listed: Sequence[PodRow], nodes: Sequence[Node], namespace: str) -> None:

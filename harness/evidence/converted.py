@@ -14,8 +14,6 @@ from harness.evidence.source import Source
 from harness.evidence.tables import NodeRow, PodRow
 from harness.steps.base import MONITOR
 
-Object = Mapping[str, Any]
-
 
 def pod(found: Found) -> PodRow | None:
     """The pod, with times in seconds since 1970; None if it has nothing to do with ovn-central.
@@ -25,7 +23,9 @@ def pod(found: Found) -> PodRow | None:
     item = found.item
     try:
         name, spec = str(item["metadata"]["name"]), item["spec"]
-        if not _is_ours(item):
+        variables = (e.get("name") for c in spec["containers"] for e in c.get("env") or [])
+        is_ours = (item["metadata"].get("labels") or {}).get("app") in (CENTRAL, MONITOR)
+        if not is_ours and not any(one in ("NODE_IPS", "OVN_DB_IPS") for one in variables):
             return None
         container = CENTRAL if name.startswith(f"{CENTRAL}-") else kube_objects.container_with(spec, "OVN_DB_IPS")
         one = kube_objects.pod(item, container, 0.0)
@@ -33,12 +33,6 @@ def pod(found: Found) -> PodRow | None:
         raise _incomplete(found, error) from None
     _check_names(found.source, {"pod": one.name or None, "node": one.node or ""}, one.address)
     return PodRow(found.source, str(item["metadata"].get("namespace", "")), one, None, since_1970=True)
-
-
-def _is_ours(item: Object) -> bool:
-    labels = item["metadata"].get("labels") or {}
-    variables = (e.get("name") for c in item["spec"]["containers"] for e in c.get("env") or [])
-    return labels.get("app") in (CENTRAL, MONITOR) or any(name in ("NODE_IPS", "OVN_DB_IPS") for name in variables)
 
 
 def node(found: Found) -> NodeRow:

@@ -194,9 +194,8 @@ def _helm(program: str, *rest: str) -> Parts:
 
 def _script(program: str, *rest: str) -> Parts:
     """It does what is written elsewhere."""
-    sets_up_shell = re.search(r"rc$|profile|completion|activate$|\.?env$", " ".join(rest)) and program in (
-        "source",
-        ".",
+    sets_up_shell = program in ("source", ".") and re.search(
+        r"rc$|profile|completion|activate$|\.?env$", " ".join(rest)
     )
     return ALL if (rest or "/" in program or "." in program) and not sets_up_shell else NOTHING
 

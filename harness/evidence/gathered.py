@@ -122,7 +122,8 @@ def gather(texts: Sequence[Text]) -> Gathered:
     if found.others and not found.has_state:
         raise found.others[0].refused()
     if found.logs and not found.has_state:
-        raise _only_logs(found.logs)
+        log, why = found.logs[0], "a log tells what was then, and not how the cluster is now"  # the first says most
+        raise log.source.refused(f"{log.meaning}: {log.text}", why=why, todo=f"ovnswap explain {log.id}; {PASTE}")
     return found
 
 
@@ -206,14 +207,6 @@ def _objects(found: Gathered, section: Section) -> tuple[list[PodRow], list[Node
         else:
             found.releases.take(one.item)
     return pods, nodes, is_object
-
-
-def _only_logs(logs: Sequence[LogLine]) -> BadInput:
-    """An error that says what the log means that says most."""
-    first = logs[0]
-    why = "a log tells what was then, and not how the cluster is now"
-    todo = f"ovnswap explain {first.id}; {PASTE}"
-    return first.source.refused(f"{first.meaning}: {first.text}", why=why, todo=todo)
 
 
 def _only_error(text: Text) -> tuple[Source, str]:

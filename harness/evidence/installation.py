@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass, replace
+from functools import partial
+from typing import Any
 
 from harness.cluster import CENTRAL, Fact, Node, Pod, Workload, deployed, kube_objects, placement
 from harness.cluster.addresses import host_of, is_ip, join_list, split_list
@@ -17,6 +19,7 @@ from harness.steps.base import CONTROLLER, MONITOR
 
 LABEL = ("kube-ovn/role", "master")
 DIRECTORY = "/etc/origin/ovn"
+_COUNTS = ("replicas", "updated", "ready", "available", "current")
 
 
 @dataclass(frozen=True, slots=True)
@@ -53,22 +56,16 @@ def installation(found: Gathered, nodes: Sequence[Node], hosts: Sequence[Node], 
         why = "the file lacks what a plan would change"
         lost = seen, why, f"run collect.sh again, or add what this prints: {hole.command}", "partly-told"
         return Installation(release=release, unsupported=lost)
-    label = _platforms_label(hosts) or LABEL
+    # All hosts have the label that places ovn-central: that of control-plane nodes, if they have no other in common.
+    common = set.intersection(*(set(node.labels.items()) for node in hosts)) if hosts else set()
+    roles = sorted(common) if all(placement.is_reserved(key) for key, _ in common) else []
+    label = next((pair for pair in roles if pair[0].startswith("node-role.")), LABEL)
     if any(node.labels.get(LABEL[0]) == LABEL[1] for node in hosts):
         known |= {Fact.LABEL}
     here = {one.directory for one in found.files if not one.pod and one.names and "ovnnb_db.db" in one.names}
     if len(here) == 1:
         return Installation(label, here.pop(), release, known | {Fact.DIRECTORY})
     return Installation(label, release=release, known=known)
-
-
-def _platforms_label(hosts: Sequence[Node]) -> tuple[str, str] | None:
-    """The label of control-plane nodes, if ``hosts`` have no other label in common that could place ovn-central: all
-    have the one that does."""
-    common = set.intersection(*(set(node.labels.items()) for node in hosts)) if hosts else set()
-    if all(placement.is_reserved(key) for key, _ in common):
-        return next((pair for pair in sorted(common) if pair[0].startswith("node-role.")), None)
-    return None
 
 
 def central(found: Gathered, namespace: str) -> Found | None:
@@ -126,9 +123,22 @@ def workloads(
     if clients or _clients_are_elsewhere(found, namespace):
         return (made, *clients, *monitor), True
     release = max(found.releases.kube_ovn, default="", key=_numbers)
-    usual = [_client("Deployment", CONTROLLER, CONTROLLER, value, counts[0], release)]
-    usual += [_client("DaemonSet", "ovs-ovn", "ovs", value, counts[1], release)]
-    return tuple(_counted(found, [made, *usual, *monitor], seen)), False
+    # ovs-ovn has the strategy OnDelete before Kube-OVN v1.12.1 (dist/images/install.sh); that is also assumed for an
+    # unknown release.
+    strategy = "OnDelete" if _numbers(release) < (1, 12, 1) else "RollingUpdate"
+    controllers, agents = (dict[str, Any].fromkeys(_COUNTS, count) for count in counts)
+    client = partial(Workload, env={"OVN_DB_IPS": value})
+    usual = [
+        client("Deployment", CONTROLLER, CONTROLLER, strategy="RollingUpdate", **controllers),
+        client("DaemonSet", "ovs-ovn", "ovs", strategy=strategy, **agents),
+    ]
+    rows = {row.name: row for row in found.workloads if row.name not in seen}  # tables tell the numbers of pods
+    return tuple(
+        replace(one, replicas=row.replicas, updated=row.updated, ready=row.ready, available=row.available)
+        if (row := rows.get(one.name))
+        else one
+        for one in (made, *usual, *monitor)
+    ), False
 
 
 def check_place(found: Gathered) -> None:
@@ -183,17 +193,6 @@ def _lists_all(source: Source) -> bool:
     return "get" in told.words and not told.lists_some and not chosen
 
 
-def _counted(found: Gathered, made: Sequence[Workload], seen: dict[str, Workload]) -> Iterator[Workload]:
-    """``made`` with numbers of pods from tables, for workloads whose object was not seen."""
-    rows = {row.name: row for row in found.workloads}
-    for one in made:
-        row = rows.get(one.name)
-        if row is None or one.name in seen:
-            yield one
-        else:
-            yield replace(one, replicas=row.replicas, updated=row.updated, ready=row.ready, available=row.available)
-
-
 def _central(pods: Sequence[Pod], node_ips: str) -> Workload:
     active = [pod for pod in pods if pod.active and pod.app == CENTRAL]
     ready = sum(pod.ready for pod in active)
@@ -209,27 +208,6 @@ def _central(pods: Sequence[Pod], node_ips: str) -> Workload:
         available=ready,
         current=len(active),
         template=template,
-    )
-
-
-def _client(kind: str, name: str, app: str, value: str, count: int, release: str) -> Workload:
-    """A workload that connects to ovn-central, with all of its ``count`` pods up to date.
-
-    ``ovs-ovn`` has the strategy OnDelete before Kube-OVN v1.12.1 (dist/images/install.sh); that is also assumed for an
-    unknown release.
-    """
-    by_hand = kind == "DaemonSet" and _numbers(release) < (1, 12, 1)
-    return Workload(
-        kind,
-        name,
-        app,
-        replicas=count,
-        env={"OVN_DB_IPS": value},
-        updated=count,
-        ready=count,
-        available=count,
-        current=count,
-        strategy="OnDelete" if by_hand else "RollingUpdate",
     )
 
 

@@ -51,13 +51,17 @@ def sections(given: Text) -> Iterator[Section]:
     begin = position = 0
     first = number = 1
     unclosed = ""
+
+    def line_end(start: int) -> int:
+        return at if (at := text.find("\n", start)) >= 0 else len(text)
+
     while position <= len(text):
-        end = text.find("\n", position)
-        end = len(text) if end < 0 else end
+        end = line_end(position)
         line = text[position:end]
         after, lines = end + 1, 1
         opening = line.rstrip() if line[:1] in _CLOSING else ""
-        if opening in _CLOSING and opening not in unclosed and (closed := _closed(text, opening, end)) > 0:
+        if opening in _CLOSING and opening not in unclosed and (last := text.find(f"\n{_CLOSING[opening]}", end)) >= 0:
+            closed = line_end(last + 1)  # a JSON text is passed over at once
             lines += text.count("\n", end, closed)
             after = closed + 1
         elif opening in _CLOSING:
@@ -67,8 +71,7 @@ def sections(given: Text) -> Iterator[Section]:
                 yield Section(given.name, command, first, text[begin : position - 1], host)
             command, host = found
             while after <= len(text):
-                end = text.find("\n", after)
-                end = len(text) if end < 0 else end
+                end = line_end(after)
                 rest = text[after:end].strip()
                 if command.endswith("\\"):
                     command = f"{command[:-1].rstrip()} {rest.removeprefix('> ')}"
@@ -81,15 +84,6 @@ def sections(given: Text) -> Iterator[Section]:
         position, number = after, number + lines
     if begin < len(text) or command:
         yield Section(given.name, command, first, text[begin:], host)
-
-
-def _closed(text: str, opening: str, start: int) -> int:
-    """Position after the line that closes the JSON text which the line ``opening`` has begun; 0 if there is none."""
-    found = text.find(f"\n{_CLOSING[opening]}", start)
-    if found < 0:
-        return 0
-    end = text.find("\n", found + 1)
-    return len(text) if end < 0 else end
 
 
 # -- what a command asked for ----------------------------------------------------------------------------------------
@@ -140,18 +134,22 @@ def asked(section: Section) -> Asked:
     if "--" in rest:
         at = rest.index("--")
         rest, inside = rest[:at], rest[at + 1 :]
-    namespace, plain_words = _namespace(rest)
+    namespace, plain_words = "", []  # kubectl's other arguments, without formal options
+    for part in kubectl.parts(rest):
+        if isinstance(part, str):
+            plain_words.append(part)
+        elif part.name == "namespace":
+            namespace = part.value
+        elif part.name not in _FORMAL:
+            plain_words += part.typed
     pod = _POD.search(" ".join(rest))
-    database = next((db for db in Database if any(_names(word, db) for word in (*rest, *inside))), None)
+    named = ((db, word) for db in Database for word in (*rest, *inside))
+    database = next((db for db, word in named if word in (db.value, db.schema) or f"ovn{db.value}_db" in word), None)
     host = "" if program in _CLIENTS else section.host
     if program == "ssh" and plain_words:
         host, plain_words = plain_words[0].rpartition("@")[2], plain_words[1:]
     said = tuple(inside or plain_words)
     return Asked(program, said, namespace, pod[0] if pod is not None else "", host, database)
-
-
-def _names(word: str, database: Database) -> bool:
-    return word in (database.value, database.schema) or f"ovn{database.value}_db" in word
 
 
 def _words(command: str) -> list[str]:
@@ -161,16 +159,3 @@ def _words(command: str) -> list[str]:
         words = command.split()
     ends = [n for n, word in enumerate(words) if word in _ENDS or word.endswith(";")]
     return [word.rstrip(";") for word in words[: ends[0] + words[ends[0]].endswith(";")]] if ends else words
-
-
-def _namespace(words: list[str]) -> tuple[str, list[str]]:
-    """The namespace in kubectl's arguments, and the other arguments without formal options."""
-    found, rest = "", []
-    for part in kubectl.parts(words):
-        if isinstance(part, str):
-            rest.append(part)
-        elif part.name == "namespace":
-            found = part.value
-        elif part.name not in _FORMAL:
-            rest += part.typed
-    return found, rest

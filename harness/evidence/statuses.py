@@ -117,7 +117,8 @@ def answers(section: Section) -> Iterator[Answer | StorageWords | OtherDatabase]
     position = 0
     while position < len(lines):
         number, line, _ = lines[position]
-        if _NAME.fullmatch(line) is not None and _follows(lines, position):
+        after = next((one.text for one in lines[position + 1 : position + 4] if one.text), "")
+        if _NAME.fullmatch(line) and (after.startswith("Cluster ID:") or "OVN_" in line):  # other objects have names
             end = _end(lines, position)
             first, block = _block(lines, position, end)
             yield _answer(section.source(first), block, told, lines[end - 1].number)
@@ -133,12 +134,6 @@ def _is_known(line: str) -> bool:
     return is_whole_line(line) or line.startswith(_HEADLESS)
 
 
-def _follows(lines: list[Line], position: int) -> bool:
-    """Whether this line ``Name:`` begins a status, and no other object."""
-    after = next((line.text for line in lines[position + 1 : position + 4] if line.text), "")
-    return after.startswith("Cluster ID:") or "OVN_" in lines[position].text
-
-
 def _end(lines: list[Line], position: int) -> int:
     """Position after the last line of the status whose ``Name:`` is at ``position``."""
     servers = False
@@ -149,18 +144,12 @@ def _end(lines: list[Line], position: int) -> int:
             return above if _NICKNAME.fullmatch(lines[above].text) else at
         if line.startswith("status:"):
             return at + 1
-        if servers and line and not _belongs(lines, at):
-            return at
+        if servers and line and not any(part in line for part in _PARTS):  # it describes no server
+            before = lines[at - 1]
+            if begins_line(line) or not (before.is_widest and is_whole_line(before.text + line)):  # nor is it wrapped
+                return at
         servers = servers or line == "Servers:"
     return len(lines)
-
-
-def _belongs(lines: list[Line], at: int) -> bool:
-    """Whether a line below ``Servers:`` describes a server, or is the wrapped rest of such a line."""
-    line, above = lines[at].text, lines[at - 1]
-    if any(part in line for part in _PARTS):
-        return True
-    return not begins_line(line) and above.is_widest and is_whole_line(f"{above.text}{line}")
 
 
 def _block(lines: list[Line], name: int, end: int) -> tuple[int, list[Line]]:

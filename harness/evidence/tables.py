@@ -74,7 +74,8 @@ def pod_rows(section: Section) -> Iterator[PodRow]:
     if "ovn-central-" not in section.text:
         return
     lines = section.text.split("\n")
-    wide = _is_wide(lines)
+    # With columns after NODE in the header, a row that ends with its node is cut off.
+    wide = any("NOMINATED NODE" in line and "RESTARTS" in line for line in lines)
     names, named = set(), []
     for position, line in enumerate(lines):
         if "ovn-central-" not in line or (mention := _MENTION.search(line)) is None:
@@ -92,7 +93,8 @@ def pod_rows(section: Section) -> Iterator[PodRow]:
         if found is None or (wide and found["nominated"] is None):
             raise source.refused(_SHORT.format(line.strip()), todo=_ALL_PODS)
         names.add(found["name"])
-        yield _pod_row(found, source, _namespace_before(line[: mention.start()]))
+        before = "".join(line[: mention.start()].split()[-1:])  # the namespace, or something else
+        yield _pod_row(found, source, before if is_namespace(before) and not before.isdigit() else "")
     for pod, source in named if names else ():  # `-o name` prints names alone
         if pod not in names:
             raise source.refused(_SHORT.format(pod), todo=_ALL_PODS)
@@ -100,11 +102,6 @@ def pod_rows(section: Section) -> Iterator[PodRow]:
 
 _SHORT = "{!r} is no line with NAME READY STATUS RESTARTS AGE IP NODE"
 _ALL_PODS = f"paste what this prints, all of it: {pods_command('kube-system')}"
-
-
-def _is_wide(lines: list[str]) -> bool:
-    """Whether the header has columns after NODE, so that a row that ends with its node is cut off."""
-    return any("NOMINATED NODE" in line and "RESTARTS" in line for line in lines)
 
 
 def _whole_pod(text: str, below: list[str], source: Source) -> re.Match[str] | None:
@@ -136,13 +133,6 @@ def _fits(found: re.Match[str]) -> bool:
     return all(node == "<none>" or is_object_name(node) for node in nodes) and found["gates"][0] in "<0123456789"
 
 
-def _namespace_before(text: str) -> str:
-    """The namespace in front of a pod's name; "" if that is something else."""
-    words = text.split()
-    last = words[-1] if words else ""
-    return last if is_namespace(last) and not last.isdigit() else ""
-
-
 def _pod_row(found: re.Match[str], source: Source, namespace: str) -> PodRow:
     address, node = (None if found[name] in (None, "<none>") else found[name] for name in ("ip", "node"))
     todo = f"paste what this prints: {pods_command(namespace or 'kube-system')}"
@@ -155,12 +145,13 @@ def _pod_row(found: re.Match[str], source: Source, namespace: str) -> PodRow:
     ready = status in ("Running", "Terminating") and found["ready"] == found["all"] != "0"
     restarts, age = int(found["restarts"]), seconds(found["age"])
     since = (seconds(found["ago"]) if found["ago"] else None) if restarts else age
+    phase = "Unknown" if status == "Unknown" else "Failed" if status in _GONE else "Running"
     pod = Pod(
         name=found["name"],
         app=CENTRAL,
         node=node,
         address=address,
-        phase=_phase(status),
+        phase="Pending" if status in _PENDING or status.startswith("Init:") else phase,  # STATUS may be a container's
         ready=ready,
         ready_since=-since if ready and since is not None else None,
         restarts=restarts,
@@ -178,13 +169,6 @@ def seconds(age: str) -> float | None:
     if re.fullmatch(r"(?:[0-9]{1,9}[ydhms])+", age, re.ASCII) is None:
         return None
     return float(sum(int(count) * _UNITS[unit] for count, unit in re.findall(r"([0-9]+)([ydhms])", age)))
-
-
-def _phase(status: str) -> str:
-    """The pod's phase for its STATUS, a column that may show a container's problem instead."""
-    if status in _PENDING or status.startswith("Init:"):
-        return "Pending"
-    return "Unknown" if status == "Unknown" else "Failed" if status in _GONE else "Running"
 
 
 # -- nodes -----------------------------------------------------------------------------------------------------------
@@ -309,8 +293,8 @@ def _node_row(rows: list[str], source: Source, *, may_be_trimmed: bool) -> NodeR
     read: list[NodeRow] = []
     problem = ""
     for row in found:
-        labels = _labels(row["labels"])
-        wrong = next((f"{key}={value}" for key, value in (labels or {}).items() if not is_label(key, value)), None)
+        labels = dict(item.split("=", 1) for item in (row["labels"] or "").split(",") if "=" in item)
+        wrong = next((f"{key}={value}" for key, value in labels.items() if not is_label(key, value)), None)
         last = row["labels"].rpartition("kubernetes.io/hostname=")[2] if labels else ""
         if last and row["name"] != last and row["name"].startswith(last):
             wrong = f"kubernetes.io/hostname={last}"
@@ -323,21 +307,14 @@ def _node_row(rows: list[str], source: Source, *, may_be_trimmed: bool) -> NodeR
             problem = f"{address!r} is no IP address"
         else:
             states = row["status"].split(",")
-            node = Node(row["name"], address, labels or {}, states[0] == "Ready", "SchedulingDisabled" in states)
+            node = Node(row["name"], address, labels, states[0] == "Ready", "SchedulingDisabled" in states)
             release = int(row["major"]), int(row["minor"])
-            read.append(NodeRow(source, node, labels is not None, release, seconds(row["age"])))
+            read.append(NodeRow(source, node, row["labels"] is not None, release, seconds(row["age"])))
     if not read:
         raise source.refused(problem, why="the line was wrapped or damaged", todo=_ALL_NODES)
     if any(other != read[0] for other in read):
         raise source.refused("the line was wrapped, and it can't be told how", todo=_ALL_NODES)
     return read[0]
-
-
-def _labels(column: str | None) -> dict[str, str] | None:
-    """The LABELS column, or None if it was not asked for."""
-    if column is None:
-        return None
-    return {key: value for key, _, value in (item.partition("=") for item in column.split(",") if "=" in item)}
 
 
 _DESCRIBED = re.compile(r"^Name: +(?P<name>\S+)\n(?P<rest>(?:(?!Name: ).*\n?)*)", re.MULTILINE)

@@ -8,7 +8,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator
 
-from harness.cluster import MemberStatus, ServerEntry
+from harness.cluster import MemberStatus
 
 STATES = (
     *("cluster member", "joining cluster", "leaving cluster", "left cluster", "failed"),
@@ -33,11 +33,20 @@ def _losses(status: MemberStatus) -> Iterator[str]:
         yield f"Role: is leader, and Leader: {status.leader}"
     if missing := _unlisted(status):
         yield f"Servers: lacks {', '.join(missing)}"
-    if missing := _unconnected(status):
-        yield f"Connections: lacks {', '.join(missing)}"
+    # Configured servers without a connection, not even a broken one: a server has one to each address
+    # (raft_open_conn()). Servers through which it has joined may still be called 0000.
+    out = [item.nickname for item in status.connections if item.outgoing]
+    reached = {status.address, *(entry.address for entry in status.servers if entry.nickname in out)}
+    addresses = {entry.nickname: entry.address for entry in status.servers if entry.address not in reached}
+    if len(set(addresses.values())) > out.count("0000"):
+        yield f"Connections: lacks {', '.join(addresses)}"
     if own := next((entry for entry in status.servers if entry.is_self and entry.address != status.address), None):
         yield f"Address: is {status.address}, and {own.address} below Servers:"
-    if status.is_leader and (unheard := [entry.nickname for entry in status.servers if _is_unheard(status, entry)]):
+    # A leader that knows a server's log position also knows the time of its message (raft_handle_append_reply()).
+    unheard = [
+        one.nickname for one in status.servers if not one.is_self and one.match_index and one.last_msg_ms is None
+    ]
+    if status.is_leader and status.disconnections is not None and unheard:
         yield f"the line of {', '.join(unheard)} ends too early"
     if status.storage == "o":
         yield "status: is 'o'"
@@ -56,23 +65,3 @@ def _unlisted(status: MemberStatus) -> tuple[str, ...]:
         return ("self",) if status.is_leader else ()
     named = (item.nickname for item in status.connections if item.outgoing and item.nickname != "0000")
     return tuple(dict.fromkeys(name for name in named if name not in known))
-
-
-def _unconnected(status: MemberStatus) -> tuple[str, ...]:
-    """Configured servers without a connection, not even a broken one: a server has one to each address
-    (raft_open_conn()). Servers through which it has joined may still be called 0000."""
-    out = [item.nickname for item in status.connections if item.outgoing]
-    reached = {status.address, *(entry.address for entry in status.servers if entry.nickname in out)}
-    missing = {entry.nickname: entry.address for entry in status.servers if entry.address not in reached}
-    return tuple(missing) if len(set(missing.values())) > out.count("0000") else ()
-
-
-def _is_unheard(status: MemberStatus, entry: ServerEntry) -> bool:
-    """Whether a leader knows a server's log position without the time of its message (raft_handle_append_reply()): a
-    part of the line was lost."""
-    return (
-        status.disconnections is not None
-        and not entry.is_self
-        and bool(entry.match_index)
-        and entry.last_msg_ms is None
-    )
