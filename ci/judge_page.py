@@ -34,7 +34,7 @@ from harness.rehearsal.statistics import Failing, Tally, cells  # noqa: E402
 from harness.report.rehearsal import replay, subject  # noqa: E402
 from harness.search import shrink, worker_pool  # noqa: E402
 from harness.search.rehearse import Words  # noqa: E402
-from harness.search.single_faults import single_faults, spread, survey
+from harness.search.single_faults import single_faults, spread, survey  # noqa: E402
 from harness.util.shell import clean  # noqa: E402
 
 KEPT = ROOT / "scenarios" / "judged.json"

@@ -102,8 +102,8 @@ def _check(
         rehearsed = f"rehearsed: {checks[-1].seen}"
     goes = all(one.verdict != REFUSED for one in checks)
     digest = f"plan {made.digest}" if isinstance(made, Plan) else "no plan"
-    unsure = " if the storage of every server is ok" if storage.NOT_ASKED.found(found.view) else ""
-    if between.NOT_UNDERSTOOD.found(found.view):
+    unsure = " if the storage of every server is ok" if storage.storage_not_asked.found(found.view) else ""
+    if between.not_understood.found(found.view):
         unsure += f"{' and' * bool(unsure)} if the line that is not understood means nothing bad"
     read = f"read {found.read_at:%Y-%m-%d %H:%M} UTC" if found.read_at else "read at a time that the text does not tell"
     ids = {db: one[1].cluster_id[:8] for db in DATABASES for one in found.view.statuses(db) if one[1].cluster_id}

@@ -6,6 +6,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, replace
 from functools import partial
+from typing import Any
 
 from harness.cluster import ClusterView, NodeFiles
 from harness.cluster.preflight import REFUSED, WARN, Check
@@ -38,6 +39,11 @@ class Condition:
         verdict = REFUSED if self.forbids else WARN
         found = self.find(view, files or {})
         return [replace(one, id=one.id or self.id, verdict=one.verdict or verdict) for one in found]
+
+
+def condition(name: str, **settings: Any) -> Callable[[Callable[[ClusterView, Files], Iterable[Check]]], Condition]:
+    """A decorator that makes the :class:`Condition` with this id of its ``find`` function."""
+    return lambda find: Condition(id=name, find=find, **settings)
 
 
 @dataclass(frozen=True, slots=True)

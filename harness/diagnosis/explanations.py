@@ -8,7 +8,7 @@ from functools import cache
 from harness.util.page_sections import page_sections
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@dataclass(frozen=True, slots=True)
 class Explanation:
     """``title`` is what the finding is in a few words; ``cause`` how it comes about, ``look`` how to see it for
     oneself, ``mend`` the way out, all in whole sentences; ``sources`` are public pages or source files. ``forbids``:
@@ -29,8 +29,6 @@ def explanations() -> tuple[Explanation, ...]:
     found = []
     for name, told in page_sections(__package__, "explanations.md").items():
         (kind, title), (_, cause), (_, look), (_, mend), (_, links) = told.items()
-        sources, forbids = tuple(links.removeprefix("- ").split(" - ")), kind == "Forbids changes"
-        found.append(
-            Explanation(id=name, forbids=forbids, title=title, cause=cause, look=look, mend=mend, sources=sources)
-        )
+        sources = tuple(links.removeprefix("- ").split(" - "))
+        found.append(Explanation(name, kind == "Forbids changes", title, cause, look, mend, sources))
     return tuple(found)

@@ -84,16 +84,6 @@ def is_held(view: ClusterView) -> bool:
     return central is not None and central.min_ready_seconds == BRAKE and (central.paused or len(templates) > 1)
 
 
-def _is_ready_in_vain(view: ClusterView) -> bool:
-    """Whether a pod is Ready whose servers are no members, or have ended: its probe has yet to fail."""
-    members = health.all_member_hosts(view)
-    running = members & {host for database in DATABASES for host in health.running_hosts(view, database)}
-    asked = {report.node for report in view.reports}
-    return any(
-        pod.ready and pod.active and pod.node in asked and pod.address not in running for pod in view.pods_of(CENTRAL)
-    )
-
-
 def typed(view: ClusterView, about: Iterable[str], *, begun: bool = False) -> tuple[str, ...]:
     """The commands that set all lists right, if one of them is wrong for one of the hosts ``about``; or at all, if that
     names none. ``begun``: a run that is not over has set them, so a listed member only gets its pod or label back."""
@@ -107,7 +97,13 @@ def typed(view: ClusterView, about: Iterable[str], *, begun: bool = False) -> tu
     if any(len(hosts) > len({*hosts}) <= majority(len(hosts)) for hosts in led):
         # Kubernetes does not know that a dead id counts for the majority, and would restart a member that is needed.
         found = [(step, hosts) for step, hosts in found if not isinstance(step, SetEnv | ResumeRollout)]
-    if _is_ready_in_vain(view):  # nothing that ends a pod: Kubernetes would take a member that is needed
+    # A pod may be Ready whose servers are no members, or have ended: its probe has yet to fail. Then nothing may end a
+    # pod, because Kubernetes would take a member that is needed.
+    running = health.all_member_hosts(view) & {host for db in DATABASES for host in health.running_hosts(view, db)}
+    asked = {report.node for report in view.reports}
+    if any(
+        pod.ready and pod.active and pod.node in asked and pod.address not in running for pod in view.pods_of(CENTRAL)
+    ):
         grows = (central := view.workload(CENTRAL)) is not None and central.replicas < len(wanted(view))
         found = [(step, hosts) for step, hosts in found if isinstance(step, Label | Scale if grows else Label)]
     if (about := frozenset(about)) and all(about.isdisjoint(hosts) for _, hosts in found):

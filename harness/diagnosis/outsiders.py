@@ -52,8 +52,12 @@ def reason(view: ClusterView, database: Database, joiner: Joiner) -> str:
         return f"it waits until {database} has a leader"
     if status is not None and health.is_foreign(view, database, status):
         return f"its file names another cluster ({(status.cluster_id or '')[:4]}), as a left-over raft header does"
+    if "catchup" in joiner.phase:
+        return "it is copying the database from the leader"
+    if "committing" in joiner.phase:
+        return "a majority, the new server among them, must still write the new configuration"
     if joiner.phase:
-        return _of_phase(joiner.phase)
+        return "another change of the configuration has to end first"
     if status is None:
         return "the leader does not know it yet"
     scheme = _scheme(status.address)
@@ -76,14 +80,6 @@ def other_scheme(view: ClusterView, database: Database, scheme: str) -> str:
     its file was made with, and Kube-OVN lets a new one ask for the others by its own protocol (start-db.sh)."""
     theirs = [_scheme(entry.address) for entry in health.members(view, database)]
     return theirs[0] if theirs and scheme not in theirs and {scheme, *theirs} <= {"tcp", "ssl"} else ""
-
-
-def _of_phase(phase: str) -> str:
-    if "catchup" in phase:
-        return "it is copying the database from the leader"
-    if "committing" in phase:
-        return "a majority, the new server among them, must still write the new configuration"
-    return "another change of the configuration has to end first"
 
 
 def is_cut_off(joiner: Joiner) -> bool:

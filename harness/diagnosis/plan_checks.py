@@ -84,8 +84,8 @@ down."""
 
 
 SILENT_MS = 90_000
-"""So long a member that fell silent may be restarting, or its machine may be down and Kubernetes not know it yet (40
-seconds: kube-controller-manager's node-monitor-grace-period)."""
+"""Milliseconds in which a silent member may only be restarting, or Kubernetes may not know yet that its machine is down
+(40 seconds: kube-controller-manager's node-monitor-grace-period)."""
 
 
 def awaited(view: ClusterView, database: Database, host: str) -> str:
@@ -184,7 +184,10 @@ def pods(view: ClusterView, ignore: Iterable[str] = (), leaver: str = "") -> lis
     homeless |= bool(leaver) and not any(p.active and p.node == leaver for p in view.pods_of(CENTRAL))
     here = [p for p in view.pods_of(CENTRAL) if p.active and p.node not in skipped]
     waiting = [pod.name for pod in here if pod.node is None and pod.phase == "Pending"]
-    placeless = waiting if homeless else waiting[: _without_machine(view)]
+    # For each member that has lost its node and its pod, a replacement waits for a node until the member is replaced.
+    gone = {host for host in health.all_member_hosts(view) if (node := view.node_at(host)) is None or not node.ready}
+    gone -= {pod.address for pod in view.pods_of(CENTRAL) if pod.active}
+    placeless = waiting if homeless else waiting[: len(gone)]
     unready = [pod for pod in here if not pod.ready and pod.name not in placeless]
     if not unready:
         return [Check("PODS", OK, "every ovn-central pod is Ready")]
@@ -197,15 +200,6 @@ def pods(view: ClusterView, ignore: Iterable[str] = (), leaver: str = "") -> lis
         todo = look if node is None or node.ready else ""
         found.append(Check("PODS", REFUSED, seen, why, todo, hosts=(host,) if host else ()))
     return found
-
-
-def _without_machine(view: ClusterView) -> int:
-    """How many members have lost their node and with it their pod: as many replacements wait for a node, and get one
-    when the members are replaced."""
-    hosts = health.all_member_hosts(view)
-    gone = [host for host in sorted(hosts) if (node := view.node_at(host)) is None or not node.ready]
-    busy = {pod.address for pod in view.pods_of(CENTRAL) if pod.active}
-    return sum(host not in busy for host in gone)
 
 
 def rollout(view: ClusterView, after: tuple[str, ...]) -> list[Check]:
@@ -324,18 +318,13 @@ def version(view: ClusterView, kick_first: bool) -> list[Check]:
     """VERSION: releases whose leader deletes its own database after a kick."""
     release = view.versions.kube_ovn
     if not release:
-        return [
-            Check("VERSION", WARN, "the Kube-OVN release is not known", f"{_RELEASES} delete a database after a kick")
-        ]
+        why = f"{', '.join(INTEGRITY_CHECK_RELEASES)} delete a database after a kick"
+        return [Check("VERSION", WARN, "the Kube-OVN release is not known", why)]
     if kick_first and release in INTEGRITY_CHECK_RELEASES:
         seen = f"Kube-OVN {release} deletes a database with fewer servers than NODE_IPS lists"
-        return [
-            Check("VERSION", REFUSED, seen, "this order kicks before NODE_IPS is changed", "upgrade Kube-OVN first")
-        ]
+        why = "this order kicks before NODE_IPS is changed"
+        return [Check("VERSION", REFUSED, seen, why, "upgrade Kube-OVN first")]
     return [Check("VERSION", OK, f"Kube-OVN {release}")]
-
-
-_RELEASES = ", ".join(INTEGRITY_CHECK_RELEASES)
 
 
 def restarts(view: ClusterView, members_after: int, accept_stall: bool) -> list[Check]:

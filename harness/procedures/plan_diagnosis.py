@@ -41,9 +41,9 @@ def judged(
         checks = [replace(one, verdict=WARN) if one.hosts and own.issuperset(one.hosts) else one for one in checks]
         checks.append(Check(MENDED, WARN, f"the plan puts {names} right, too", why, todo, hosts=tuple(sorted(mended))))
     if plan.new is not None:  # a server is to join
-        checks += tls.SWITCHED.found(view)
+        checks += tls.tls_switched.found(view)
     checks += [] if forgotten else label_of_others(view, plan)
-    checks += between.NOT_UNDERSTOOD.found(view)
+    checks += between.not_understood.found(view)
     told = replace(plan, checks=(*checks, *(finding.check for finding in found)))
     return told if told.refusals else replace(told, checks=(*told.checks, *lost_majority(plan.forecast(view))))
 

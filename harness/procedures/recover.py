@@ -458,7 +458,7 @@ def _checks(
     if release in INTEGRITY_CHECK_RELEASES and len(after) > 1:
         seen = f"Kube-OVN {release} deletes a database with fewer servers than NODE_IPS lists"
         checks.append(Check("VERSION", REFUSED, seen, "it would delete the last copy", "upgrade Kube-OVN first"))
-    checks += [*tls.OFF.found(view), *(tls.SWITCHED.found(view) if len(after) > 1 else ())]
+    checks += [*tls.tls_off.found(view), *(tls.tls_switched.found(view) if len(after) > 1 else ())]
     return tuple(checks)
 
 
@@ -563,7 +563,7 @@ def _finish(view: ClusterView, gone: tuple[str, ...], further: Further, copy: st
     order = (
         "the databases have leaders again: addresses and labels are put right, and whoever is no member yet comes in"
     )
-    checks = tuple(tls.SWITCHED.found(view)) if nodes else ()
+    checks = tuple(tls.tls_switched.found(view)) if nodes else ()
     return Plan("guarded", "recover", None, lookup.target(counts or first), tuple(typed), order, notes, checks)
 
 

@@ -286,7 +286,7 @@ def _checks(view: ClusterView, node: Node, found: Ills, files: Files, down: tupl
         checks.append(Check("LAST-COPY", REFUSED, seen, why, f"ovnswap apply repair {node.name} compares them first"))
     checks += _majority(view, node, found)
     checks += plan_checks.version(view, kick_first=any(stale_entries(view, db, node.address) for db in found.all))
-    checks += tls.SWITCHED.found(view) if found.anew else []
+    checks += tls.tls_switched.found(view) if found.anew else []
     known = {(check.id, check.seen) for check in checks}
     others = diagnosis.forbidding(view, (node.address,), files)
     checks += [
@@ -295,7 +295,7 @@ def _checks(view: ClusterView, node: Node, found: Ills, files: Files, down: tupl
         if (one.check.id, one.check.seen) not in known
         and (
             not own.issuperset(one.check.hosts or ("",))
-            or one.condition is outside.LAST
+            or one.condition is outside.last_copy
             or (one.check.forbids_all and one.check.hosts != (node.address,))
         )
     ]

@@ -134,7 +134,7 @@ class WaysOut:
                 if self.grants(steered := Wanted("guarded", "add", name)):
                     return replace(check, todo=f"give it its place again: ovnswap plan {steered.typed}", commands=())
             return replace(check, todo=f"{SET_LISTS}{self._meant(check)}", commands=typed)
-        if asked := partly_told.CONDITION.found(self._view):  # no plan is granted on a part of the texts
+        if asked := partly_told.partly_told.found(self._view):  # no plan is granted on a part of the texts
             return replace(check, todo=asked[0].todo, commands=asked[0].commands)
         if check.todo:
             return check

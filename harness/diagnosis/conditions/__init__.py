@@ -17,14 +17,15 @@ from harness.diagnosis.conditions import (
 )
 
 CATALOGUE: tuple[Condition, ...] = (
-    *(outside.LAST, between.CHANGED, majority.LOST, outside.SECOND_CLUSTER),
-    *(majority.AWAY, majority.NO_ANSWER, majority.NOT_ASKED, majority.ALONE, majority.RIVAL),
-    *(installation.STANDALONE, installation.UNSUPPORTED),
-    *(storage.REPLACED, storage.INCONSISTENT, storage.DISK_FULL, storage.DAMAGED, dropped.CONDITION),
-    *(outside.ONE_DATABASE, outside.JOINING, tls.OFF, tls.ROTATION, tls.SWITCHED, majority.LEADER, of_plans.GHOST),
-    *(nodes.MOVED, nodes.GONE, nodes.DRAINED, kubelet.SILENT, kubelet.NO_POD),
-    *(outside.KICKED, outside.ANEW, of_plans.ALIVE, nodes.UNLISTED),
-    *(majority.CONNECTION, majority.NORTHD, of_plans.HALFWAY, nodes.LABEL, nodes.CLOSED),
-    *(of_plans.PODS, of_plans.ROLLOUT, partly_told.CONDITION, between.NOT_UNDERSTOOD, of_plans.DRIFT),
-    *(storage.NOT_ASKED, storage.STALE, of_plans.VERSION, ovs_release.CONDITION),
+    *(outside.last_copy, between.changed_since, majority.majority_lost, outside.second_cluster),
+    *(majority.majority_away, majority.no_answer, majority.leader_not_asked, majority.leader_alone),
+    *(majority.two_leaders, installation.standalone_database, installation.unsupported_mode),
+    *(storage.replaced_file, storage.inconsistent_data, storage.disk_full, storage.damaged_file),
+    *(dropped.dropped_database, outside.one_database_only, outside.pending_addition),
+    *(tls.tls_off, tls.tls_rotation, tls.tls_switched, majority.no_leader, of_plans.ghost),
+    *(nodes.address_changed, nodes.node_object_gone, nodes.dead_and_drained, kubelet.node_silent, kubelet.no_pod),
+    *(outside.kicked_server, outside.starts_anew, of_plans.silent_member, nodes.not_in_node_ips),
+    *(majority.no_connection, majority.no_northd, of_plans.HALFWAY, nodes.label, nodes.closed_node),
+    *(of_plans.PODS, of_plans.rollout, partly_told.partly_told, between.not_understood, of_plans.DRIFT),
+    *(storage.storage_not_asked, storage.stale_files, of_plans.release, ovs_release.ovs_release),
 )

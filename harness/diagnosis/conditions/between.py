@@ -6,14 +6,15 @@ from collections.abc import Iterator
 
 from harness.cluster import DATABASES, ClusterView, Remark
 from harness.cluster.preflight import Check
-from harness.diagnosis.base import Condition, Files, Seen
+from harness.diagnosis.base import Files, Seen, condition
 from harness.diagnosis.kubectl import namespaced
 
 MOST = 10
 """Lines that a finding names as its evidence."""
 
 
-def _changed(view: ClusterView, files: Files) -> Iterator[Check]:
+@condition("changed-since")
+def changed_since(view: ClusterView, files: Files) -> Iterator[Check]:
     """One finding for all that has to be looked at again."""
     told = [one for one in view.remarks if one.outdated]
     if not told:
@@ -41,10 +42,8 @@ def _quoted(one: Remark) -> str:
     return f"{one.place}: {one.line}"
 
 
-CHANGED = Condition(id="changed-since", find=_changed)
-
-
-def _not_understood(view: ClusterView, files: Files) -> Iterator[Check]:
+@condition("not-understood", forbids=False)
+def not_understood(view: ClusterView, files: Files) -> Iterator[Check]:
     """One finding for all lines."""
     told = [one for one in view.remarks if not one.outdated]
     if told:
@@ -55,6 +54,3 @@ def _not_understood(view: ClusterView, files: Files) -> Iterator[Check]:
             "see what it means for the databases; take it out of the text if it means nothing",
             evidence=tuple(_quoted(one) for one in told[:MOST]),
         )
-
-
-NOT_UNDERSTOOD = Condition(id="not-understood", forbids=False, find=_not_understood)

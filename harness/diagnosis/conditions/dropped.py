@@ -7,11 +7,12 @@ from collections.abc import Iterator
 from harness.cluster import DATABASES, ClusterView
 from harness.cluster.preflight import Check
 from harness.cluster.raft_status import has_no_cluster
-from harness.diagnosis.base import Condition, Files, Seen
+from harness.diagnosis.base import Files, Seen, condition
 from harness.diagnosis.servers import configured
 
 
-def find(view: ClusterView, files: Files) -> Iterator[Check]:
+@condition("dropped-database", explains=("ALIVE", "PODS"))
+def dropped_database(view: ClusterView, files: Files) -> Iterator[Check]:
     """A finding for each such server, while another one leads its database."""
     for database in DATABASES:
         for server in configured(view, database) if view.leader(database) is not None else ():
@@ -25,6 +26,3 @@ def find(view: ClusterView, files: Files) -> Iterator[Check]:
                 hosts=(server.host,),
                 databases=(database.value,),
             )
-
-
-CONDITION = Condition(id="dropped-database", find=find, explains=("ALIVE", "PODS"))

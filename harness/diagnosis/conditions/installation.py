@@ -9,12 +9,13 @@ from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Fact, Rep
 from harness.cluster.preflight import Check
 from harness.cluster.raft_status import has_no_cluster
 from harness.diagnosis import kubectl
-from harness.diagnosis.base import Condition, Files, Seen
+from harness.diagnosis.base import Files, Seen, condition
 from harness.diagnosis.servers import pods_are_listed
 from harness.util.shell import word
 
 
-def _unsupported_mode(view: ClusterView, files: Files) -> Iterator[Check]:
+@condition("unsupported-mode", explains=("DRIFT", "HALFWAY", "LEADER", "ALIVE", "no-leader", "no-answer", "label"))
+def unsupported_mode(view: ClusterView, files: Files) -> Iterator[Check]:
     """At most one finding: what the object of ovn-central shows."""
     found = view.workload(CENTRAL)
     if found is not None and found.unsupported:
@@ -29,14 +30,8 @@ def has_no_raft(view: ClusterView) -> bool:
     return found is not None and found.strategy == "Recreate"
 
 
-UNSUPPORTED = Condition(
-    id="unsupported-mode",
-    find=_unsupported_mode,
-    explains=("DRIFT", "HALFWAY", "LEADER", "ALIVE", "no-leader", "no-answer", "label"),
-)
-
-
-def _standalone_database(view: ClusterView, files: Files) -> Iterator[Check]:
+@condition("standalone-database", explains=("LEADER", "ALIVE", "HALFWAY", "DRIFT", "PODS", "unsupported-mode"))
+def standalone_database(view: ClusterView, files: Files) -> Iterator[Check]:
     """A finding for each database in which every server that answers knows of no cluster."""
     if has_no_raft(view):
         return
@@ -50,7 +45,15 @@ def _standalone_database(view: ClusterView, files: Files) -> Iterator[Check]:
             continue
         names = ", ".join(report.node for report in alone)
         if not view.knows(Fact.LABEL) and [pod.ready for pod in view.pods_of(CENTRAL) if pod.active] == [True]:
-            yield _perhaps_meant(view, database, names)
+            # The only server is well, and no text has its Deployment: it may be installed with one replica.
+            yield Seen(
+                f"{database} is no clustered database, and its only server, on {names}, is Ready",
+                "that is as it should be with one replica (OVN_CENTRAL_MODE=single), and else half a recovery",
+                "add its Deployment, which tells it",
+                (f"kubectl get deployment {CENTRAL} {kubectl.namespaced(view)} -o yaml",),
+                databases=(database.value,),
+                forbids_all=True,
+            )
             continue
         file = f"{kubectl.DIRECTORY_IN_POD}/{database.file}"
         yield Seen(
@@ -66,18 +69,6 @@ def _standalone_database(view: ClusterView, files: Files) -> Iterator[Check]:
             databases=(database.value,),
             forbids_all=True,
         )
-
-
-def _perhaps_meant(view: ClusterView, database: Database, node: str) -> Check:
-    """The only server is well, and no text has its Deployment: it may be installed with one replica."""
-    return Seen(
-        f"{database} is no clustered database, and its only server, on {node}, is Ready",
-        "that is as it should be with one replica (OVN_CENTRAL_MODE=single), and else half a recovery",
-        "add its Deployment, which tells it",
-        (f"kubectl get deployment {CENTRAL} {kubectl.namespaced(view)} -o yaml",),
-        databases=(database.value,),
-        forbids_all=True,
-    )
 
 
 def _without_addresses(view: ClusterView, database: Database, alone: Sequence[Report]) -> Check:
@@ -97,10 +88,3 @@ def _without_addresses(view: ClusterView, database: Database, alone: Sequence[Re
         databases=(database.value,),
         forbids_all=True,
     )
-
-
-STANDALONE = Condition(
-    id="standalone-database",
-    find=_standalone_database,
-    explains=("LEADER", "ALIVE", "HALFWAY", "DRIFT", "PODS", "unsupported-mode"),
-)

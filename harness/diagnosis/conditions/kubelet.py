@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Node
 from harness.cluster.preflight import Check
 from harness.diagnosis import kubectl
-from harness.diagnosis.base import Condition, Files, Seen
+from harness.diagnosis.base import Files, Seen, condition
 from harness.diagnosis.servers import configured, pods_are_listed
 from harness.util.shell import word
 
@@ -21,7 +21,8 @@ def _heard(view: ClusterView) -> Iterator[Node]:
             yield node
 
 
-def _silent_node(view: ClusterView, files: Files) -> Iterator[Check]:
+@condition("node-silent", explains=("PODS",))
+def node_silent(view: ClusterView, files: Files) -> Iterator[Check]:
     for node in _heard(view):
         if not node.ready:
             yield Seen(
@@ -34,10 +35,8 @@ def _silent_node(view: ClusterView, files: Files) -> Iterator[Check]:
             )
 
 
-SILENT = Condition(id="node-silent", find=_silent_node, explains=("PODS",))
-
-
-def _no_pod(view: ClusterView, files: Files) -> Iterator[Check]:
+@condition("no-pod", explains=("PODS", "label", "DRIFT"))
+def no_pod(view: ClusterView, files: Files) -> Iterator[Check]:
     for node in _heard(view) if pods_are_listed(view) else ():
         pods = [pod for pod in view.pods_of(CENTRAL) if pod.node == node.name]
         if not any(pod.active or pod.terminating for pod in pods):
@@ -53,6 +52,3 @@ def _no_pod(view: ClusterView, files: Files) -> Iterator[Check]:
                 tuple(f"pod {pod.name} on {node.name}: {pod.reason or pod.phase}" for pod in pods) or ("the pods",),
                 (node.address,),
             )
-
-
-NO_POD = Condition(id="no-pod", find=_no_pod, explains=("PODS", "label", "DRIFT"))

@@ -10,7 +10,7 @@ from harness.cluster.addresses import host_of, split_list
 from harness.cluster.preflight import Check
 from harness.cluster.raft_status import has_no_cluster
 from harness.diagnosis import kubectl, plan_checks
-from harness.diagnosis.base import Condition, Files, Seen
+from harness.diagnosis.base import Files, Seen, condition
 from harness.diagnosis.conditions.of_plans import refused
 from harness.diagnosis.leaderless import Leaderless, Reason, is_untold, why
 from harness.diagnosis.outsiders import joiners
@@ -18,7 +18,8 @@ from harness.diagnosis.servers import Server, ago, configured, needed, unheard
 from harness.steps.lines import every_status
 
 
-def _majority_lost(view: ClusterView, files: Files) -> Iterator[Check]:
+@condition("majority-lost", explains=("LEADER", "ALIVE", "PODS", "HALFWAY", "DRIFT", "Q-ROLL"))
+def majority_lost(view: ClusterView, files: Files) -> Iterator[Check]:
     """One finding for all databases that are lost: they are recovered together."""
     lost = [db for db in DATABASES if (found := why(view, db)) is not None and found.reason is Reason.LOST]
     if lost:
@@ -42,12 +43,8 @@ def _majority_lost(view: ClusterView, files: Files) -> Iterator[Check]:
         )
 
 
-LOST = Condition(
-    id="majority-lost", find=_majority_lost, explains=("LEADER", "ALIVE", "PODS", "HALFWAY", "DRIFT", "Q-ROLL")
-)
-
-
-def _majority_away(view: ClusterView, files: Files) -> Iterator[Check]:
+@condition("majority-away", explains=("LEADER", "ALIVE", "PODS", "HALFWAY", "DRIFT", "Q-ROLL"))
+def majority_away(view: ClusterView, files: Files) -> Iterator[Check]:
     """A finding for each database that has lost its majority for now."""
     for database in DATABASES:
         found = why(view, database)
@@ -68,12 +65,8 @@ def _majority_away(view: ClusterView, files: Files) -> Iterator[Check]:
             )
 
 
-AWAY = Condition(
-    id="majority-away", find=_majority_away, explains=("LEADER", "ALIVE", "PODS", "HALFWAY", "DRIFT", "Q-ROLL")
-)
-
-
-def _no_answer(view: ClusterView, files: Files) -> Iterator[Check]:
+@condition("no-answer", explains=("LEADER", "PODS", "HALFWAY", "DRIFT", "label"), general=True)
+def no_answer(view: ClusterView, files: Files) -> Iterator[Check]:
     """One finding for all databases of which it is so."""
     silent = [database for database in DATABASES if _is_silent(view, database)]
     if not silent:
@@ -109,12 +102,8 @@ def _is_silent(view: ClusterView, database: Database) -> bool:
     return bool(reports) or not is_untold(view, database)
 
 
-NO_ANSWER = Condition(
-    id="no-answer", find=_no_answer, explains=("LEADER", "PODS", "HALFWAY", "DRIFT", "label"), general=True
-)
-
-
-def _leader_not_asked(view: ClusterView, files: Files) -> Iterator[Check]:
+@condition("leader-not-asked", explains=("LEADER", "ALIVE"))
+def leader_not_asked(view: ClusterView, files: Files) -> Iterator[Check]:
     """A finding for each database whose leader is known by name alone, or not at all."""
     for database in DATABASES:
         found = why(view, database)
@@ -147,10 +136,8 @@ def _leader_not_asked_finding(view: ClusterView, database: Database, found: Lead
     )
 
 
-NOT_ASKED = Condition(id="leader-not-asked", find=_leader_not_asked, explains=("LEADER", "ALIVE"))
-
-
-def _leader_alone(view: ClusterView, files: Files) -> Iterator[Check]:
+@condition("leader-alone", explains=("LEADER", "ALIVE"))
+def leader_alone(view: ClusterView, files: Files) -> Iterator[Check]:
     """A finding for each database whose leader hears from no majority, and whose others do not answer or do not hear
     from it either."""
     for database in DATABASES:
@@ -181,10 +168,8 @@ def _is_unheard(server: Server, leader: MemberStatus) -> bool:
     return server.status is None or (heard is not None and heard >= late)
 
 
-ALONE = Condition(id="leader-alone", find=_leader_alone, explains=("LEADER", "ALIVE"))
-
-
-def _two_leaders(view: ClusterView, files: Files) -> Iterator[Check]:
+@condition("two-leaders")
+def two_leaders(view: ClusterView, files: Files) -> Iterator[Check]:
     """A finding for each server that leads beside the leader, in its term."""
     for database in DATABASES:
         for node, status in health.rivals(view, database):
@@ -200,10 +185,8 @@ def _two_leaders(view: ClusterView, files: Files) -> Iterator[Check]:
             )
 
 
-RIVAL = Condition(id="two-leaders", find=_two_leaders)
-
-
-def _no_leader(view: ClusterView, files: Files) -> Iterator[Check]:
+@condition("LEADER", general=True)
+def no_leader(view: ClusterView, files: Files) -> Iterator[Check]:
     """The refusals of the plans' check with the same name, unless another condition gives the reason."""
     for check in refused(plan_checks.raft(view), "LEADER"):
         database = Database(check.databases[0])
@@ -230,10 +213,8 @@ def _is_told(view: ClusterView, database: Database) -> bool:
     return pair[1].own_term_committed and not pair[1].removing and any(one.phase for one in joiners(view, database))
 
 
-LEADER = Condition(id="LEADER", find=_no_leader, general=True)
-
-
-def _no_connection(view: ClusterView, files: Files) -> Iterator[Check]:
+@condition("no-connection")
+def no_connection(view: ClusterView, files: Files) -> Iterator[Check]:
     """A finding for each pair, while they have a leader: without one, other conditions say more."""
     for database in DATABASES:
         if view.leader(database) is not None:
@@ -255,10 +236,8 @@ def _no_connection(view: ClusterView, files: Files) -> Iterator[Check]:
                 )
 
 
-CONNECTION = Condition(id="no-connection", find=_no_connection)
-
-
-def _no_northd(view: ClusterView, files: Files) -> Iterator[Check]:
+@condition("no-northd", forbids=False)
+def no_northd(view: ClusterView, files: Files) -> Iterator[Check]:
     """Judged only where the NODE_IPS of every Ready pod is known: its ovn-northd asks those addresses. A table of pods
     tells neither that nor since when they are Ready, and may be older than the Deployment's list."""
     if not view.knows(Fact.READY_SINCE):
@@ -284,6 +263,3 @@ def _no_northd(view: ClusterView, files: Files) -> Iterator[Check]:
         evidence=tuple(f"{pod.name}: NODE_IPS={pod.env['NODE_IPS']}" for pod in pods),
         databases=(database.value,),
     )
-
-
-NORTHD = Condition(id="no-northd", find=_no_northd, forbids=False)

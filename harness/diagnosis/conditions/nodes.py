@@ -6,12 +6,13 @@ from collections.abc import Iterator
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Fact, Node, health, placement
 from harness.cluster.preflight import Check
-from harness.diagnosis.base import Condition, Files, Seen
+from harness.diagnosis.base import Files, Seen, condition
 from harness.diagnosis.outsiders import homeless
 from harness.diagnosis.servers import Server, configured, unheard
 
 
-def _address_changed(view: ClusterView, files: Files) -> Iterator[Check]:
+@condition("address-changed", explains=("ALIVE", "HALFWAY", "DRIFT", "PODS", "label", "not-in-node-ips"))
+def address_changed(view: ClusterView, files: Files) -> Iterator[Check]:
     """A finding for each node that runs ovn-central for nothing while a member has no node."""
     members, strangers = homeless(view)
     for member, node in zip(members, strangers, strict=False):
@@ -27,14 +28,8 @@ def _address_changed(view: ClusterView, files: Files) -> Iterator[Check]:
         )
 
 
-MOVED = Condition(
-    id="address-changed",
-    find=_address_changed,
-    explains=("ALIVE", "HALFWAY", "DRIFT", "PODS", "label", "not-in-node-ips"),
-)
-
-
-def _node_object_gone(view: ClusterView, files: Files) -> Iterator[Check]:
+@condition("node-object-gone", explains=("ALIVE", "HALFWAY", "DRIFT", "PODS"))
+def node_object_gone(view: ClusterView, files: Files) -> Iterator[Check]:
     """A finding for each silent member at an address that no node has, and that no node can have taken its place."""
     members, strangers = homeless(view)
     for member in members[len(strangers) :]:
@@ -48,10 +43,8 @@ def _node_object_gone(view: ClusterView, files: Files) -> Iterator[Check]:
         )
 
 
-GONE = Condition(id="node-object-gone", find=_node_object_gone, explains=("ALIVE", "HALFWAY", "DRIFT", "PODS"))
-
-
-def _dead_and_drained(view: ClusterView, files: Files) -> Iterator[Check]:
+@condition("dead-and-drained", explains=("ALIVE", "PODS"))
+def dead_and_drained(view: ClusterView, files: Files) -> Iterator[Check]:
     """A finding for each node that is down while a pod has nowhere to go."""
     waiting = [pod.name for pod in view.pods_of(CENTRAL) if pod.active and pod.node is None]
     down: dict[str, list[Server]] = {}
@@ -73,10 +66,8 @@ def _dead_and_drained(view: ClusterView, files: Files) -> Iterator[Check]:
         )
 
 
-DRAINED = Condition(id="dead-and-drained", find=_dead_and_drained, explains=("ALIVE", "PODS"))
-
-
-def _closed_node(view: ClusterView, files: Files) -> Iterator[Check]:
+@condition("closed-node")
+def closed_node(view: ClusterView, files: Files) -> Iterator[Check]:
     """A finding for each member whose node would not get a new pod of ovn-central, whatever label it has."""
     members = health.all_member_hosts(view)
     for node in view.nodes:
@@ -87,10 +78,8 @@ def _closed_node(view: ClusterView, files: Files) -> Iterator[Check]:
             yield Seen(seen, why, closed[1], evidence=evidence, hosts=(node.address,))
 
 
-CLOSED = Condition(id="closed-node", find=_closed_node)
-
-
-def _label(view: ClusterView, files: Files) -> Iterator[Check]:
+@condition("label", explains=("DRIFT",))
+def label(view: ClusterView, files: Files) -> Iterator[Check]:
     """A finding for each node that has the label and no member, or a member and no label."""
     if not view.knows(Fact.LABELLED):
         return
@@ -114,10 +103,8 @@ def _labels(node: Node) -> tuple[str, ...]:
     return (f"labels of node {node.name}: {', '.join(f'{key}={value}' for key, value in node.labels.items()) or '-'}",)
 
 
-LABEL = Condition(id="label", find=_label, explains=("DRIFT",))
-
-
-def _not_in_node_ips(view: ClusterView, files: Files) -> Iterator[Check]:
+@condition("not-in-node-ips", explains=("label", "PODS", "DRIFT", "HALFWAY"))
+def not_in_node_ips(view: ClusterView, files: Files) -> Iterator[Check]:
     """A finding for each such pod on a node that is no member; of members other findings say more."""
     if not view.knows(Fact.NODE_IPS) or not view.node_ips:
         return
@@ -133,6 +120,3 @@ def _not_in_node_ips(view: ClusterView, files: Files) -> Iterator[Check]:
             evidence=(f"NODE_IPS: {','.join(view.node_ips)}",),
             hosts=(node.address,),
         )
-
-
-UNLISTED = Condition(id="not-in-node-ips", find=_not_in_node_ips, explains=("label", "PODS", "DRIFT", "HALFWAY"))

@@ -8,7 +8,7 @@ from dataclasses import replace
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Fact, health, preflight
 from harness.cluster.preflight import WARN, Check
 from harness.diagnosis import kubectl, plan_checks
-from harness.diagnosis.base import Condition, Files, Seen
+from harness.diagnosis.base import Condition, Files, Seen, condition
 from harness.diagnosis.servers import configured, pods_are_listed, unheard
 from harness.steps.lines import every_status
 
@@ -28,17 +28,16 @@ HALFWAY = Condition(id="HALFWAY", find=lambda view, files: _open(plan_checks.hal
 PODS = Condition(id="PODS", find=lambda view, files: refused(plan_checks.pods(view), "PODS"), general=True)
 
 
-def _release(view: ClusterView, files: Files) -> Iterator[Check]:
+@condition("VERSION", forbids=False, general=True)
+def release(view: ClusterView, files: Files) -> Iterator[Check]:
     """A warning, because only plans that kick before NODE_IPS is changed are refused for it. If the release is unknown,
     the advice to kick begins with looking it up."""
     for check in refused(plan_checks.version(view, kick_first=True), "VERSION"):
         yield replace(check, verdict=WARN)
 
 
-VERSION = Condition(id="VERSION", forbids=False, find=_release, general=True)
-
-
-def _rollout(view: ClusterView, files: Files) -> Iterator[Check]:
+@condition("ROLLOUT", general=True)
+def rollout(view: ClusterView, files: Files) -> Iterator[Check]:
     """At most one finding: pods of more than one template, or a rollout that is held."""
     workload = view.workload(CENTRAL)
     pods = [pod for pod in view.pods_of(CENTRAL) if pod.active and pod.node]
@@ -59,10 +58,8 @@ def _rollout(view: ClusterView, files: Files) -> Iterator[Check]:
     yield Seen(seen, "the order in which its pods restart can't be chosen", todo, (), evidence)
 
 
-ROLLOUT = Condition(id="ROLLOUT", find=_rollout, general=True)
-
-
-def _ghost(view: ClusterView, files: Files) -> Iterator[Check]:
+@condition("GHOST", explains=("ALIVE",), general=True)
+def ghost(view: ClusterView, files: Files) -> Iterator[Check]:
     """The refusals of the plans' check with the same name."""
     for check in _open(refused(plan_checks.raft(view), "GHOST")):
         database, host = Database(check.databases[0]), check.hosts[0]
@@ -71,10 +68,8 @@ def _ghost(view: ClusterView, files: Files) -> Iterator[Check]:
         yield replace(check, evidence=(listed,))
 
 
-GHOST = Condition(id="GHOST", find=_ghost, explains=("ALIVE",), general=True)
-
-
-def _silent_member(view: ClusterView, files: Files) -> Iterator[Check]:
+@condition("ALIVE", explains=("PODS",), general=True)
+def silent_member(view: ClusterView, files: Files) -> Iterator[Check]:
     """The refusals of the plans' check with the same name, with what other servers say about that member."""
     for check in _open(refused(plan_checks.raft(view), "ALIVE")):
         servers = [s for name in check.databases for s in configured(view, Database(name)) if s.host in check.hosts]
@@ -89,6 +84,3 @@ def _silent_member(view: ClusterView, files: Files) -> Iterator[Check]:
             asked = tuple(every_status(database, view.namespace) for database in DATABASES)
             told = replace(told, todo=f"add what these print; {waits}", commands=asked)
         yield told
-
-
-ALIVE = Condition(id="ALIVE", find=_silent_member, explains=("PODS",), general=True)

@@ -4,19 +4,23 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from harness.cluster import DATABASES, ClusterView, Database, DatabaseCopy, MemberStatus, Node, health, statements
+from harness.cluster import DATABASES, ClusterView, Database, DatabaseCopy, MemberStatus, health, statements
 from harness.cluster.addresses import host_of
 from harness.cluster.database_copy import ID_DIGITS, LAST_COPY, ahead, all_copies, how_far, keeping
 from harness.cluster.preflight import Check
 from harness.diagnosis import kubectl, outsiders
-from harness.diagnosis.base import Condition, Files, Seen
+from harness.diagnosis.base import Files, Seen, condition
 from harness.diagnosis.outsiders import is_cut_off, is_stuck, joiners, let_in, reason
 from harness.diagnosis.servers import host_told_by, pods_are_listed
 from harness.steps.lines import every_status
 from harness.util.shell import word
 
+_OF_TWO_CLUSTERS = ("LEADER", "ALIVE", "GHOST", "PODS", "HALFWAY", "DRIFT", "label")
+"""General findings that a second cluster causes."""
 
-def _last_copy(view: ClusterView, files: Files) -> Iterator[Check]:
+
+@condition("LAST-COPY", explains=("second-cluster", "kicked-server", *_OF_TWO_CLUSTERS))
+def last_copy(view: ClusterView, files: Files) -> Iterator[Check]:
     """A finding for each node with rows that the leader's cluster may lack."""
     copies = all_copies(view, files)
     found: dict[str, list[DatabaseCopy]] = {}
@@ -66,7 +70,8 @@ def _last_copy_finding(view: ClusterView, node: str, held: list[DatabaseCopy], f
     )
 
 
-def _second_cluster(view: ClusterView, files: Files) -> Iterator[Check]:
+@condition("second-cluster", explains=_OF_TWO_CLUSTERS)
+def second_cluster(view: ClusterView, files: Files) -> Iterator[Check]:
     """A finding for each node with servers of another cluster; servers that only join have another finding."""
     found: dict[str, list[tuple[Database, MemberStatus]]] = {}
     copies = all_copies(view, files)
@@ -76,31 +81,27 @@ def _second_cluster(view: ClusterView, files: Files) -> Iterator[Check]:
             if health.is_foreign(view, database, status) and not health.is_joining(status) and node not in kept:
                 found.setdefault(node, []).append((database, status))
     for node, servers in found.items():
-        yield _second_cluster_finding(view, node, servers)
+        host = host_of(servers[0][1].address)
+        databases = tuple(database for database, _ in servers)
+        names = " and ".join(map(str, databases))
+        verb = "leads" if any(status.is_leader for _, status in servers) else "belongs to"
+        evidence = []
+        for database, status in servers:
+            teller = health.teller(view, database)
+            other = "" if teller is None else f", that of {teller[0]}: {(teller[1].cluster_id or '')[:4]}"
+            evidence.append(f"{database} status of {node}: Cluster ID: {(status.cluster_id or '')[:4]}{other}")
+        yield Seen(
+            f"{node} {verb} another cluster of {names}, and is no part of this one",
+            "clients write to either, and what they write to the wrong one is lost when it joins",
+            evidence=tuple(evidence),
+            hosts=(host,),
+            databases=tuple(database.value for database in databases),
+            forbids_all=True,
+        )
     if not found:
         for database in outsiders.doubtful(view, files):  # a server that waits to leave is restarted first
             if not all(status.status.startswith(("leaving", "joining")) for _, status in view.statuses(database)):
                 yield _suspicion(view, database)
-
-
-def _second_cluster_finding(view: ClusterView, node: str, servers: list[tuple[Database, MemberStatus]]) -> Check:
-    host = host_of(servers[0][1].address)
-    databases = tuple(database for database, _ in servers)
-    names = " and ".join(map(str, databases))
-    verb = "leads" if any(status.is_leader for _, status in servers) else "belongs to"
-    evidence = []
-    for database, status in servers:
-        teller = health.teller(view, database)
-        other = "" if teller is None else f", that of {teller[0]}: {(teller[1].cluster_id or '')[:4]}"
-        evidence.append(f"{database} status of {node}: Cluster ID: {(status.cluster_id or '')[:4]}{other}")
-    return Seen(
-        f"{node} {verb} another cluster of {names}, and is no part of this one",
-        "clients write to either, and what they write to the wrong one is lost when it joins",
-        evidence=tuple(evidence),
-        hosts=(host,),
-        databases=tuple(database.value for database in databases),
-        forbids_all=True,
-    )
 
 
 def _suspicion(view: ClusterView, database: Database) -> Check:
@@ -117,10 +118,8 @@ def _suspicion(view: ClusterView, database: Database) -> Check:
     todo += ". By hand, see whether the files are of one cluster, which these print" * bool(asked)
     pods = [pod for name in outside if view.report(database, name) is None and (pod := view.central_pod(name))]
     if asked and any(pod.ready for pod in pods):
-        todo, asked = (
-            "clear no file, and add what these print",
-            tuple(every_status(db, view.namespace) for db in DATABASES),
-        )
+        todo = "clear no file, and add what these print"
+        asked = tuple(every_status(db, view.namespace) for db in DATABASES)
     if down := [node.name for node in view.nodes if node.name in outside and not node.ready]:  # no file can be read
         keep = " ".join((f"recover --copy {word(inside[0])}", *(f"--gone {word(name)}" for name in down)))
         todo = f"clear no file, and start {' and '.join(down)} again; if it is gone for good, ovnswap plan {keep}"
@@ -137,86 +136,59 @@ def _suspicion(view: ClusterView, database: Database) -> Check:
     )
 
 
-SECOND_CLUSTER = Condition(
-    id="second-cluster",
-    find=_second_cluster,
-    explains=("LEADER", "ALIVE", "GHOST", "PODS", "HALFWAY", "DRIFT", "label"),
-)
-LAST = Condition(
-    id="LAST-COPY", find=_last_copy, explains=("second-cluster", "kicked-server", *SECOND_CLUSTER.explains)
-)
-
-
-def _kicked_server(view: ClusterView, files: Files) -> Iterator[Check]:
+@condition("kicked-server", explains=("HALFWAY", "PODS", "DRIFT", "label"))
+def kicked_server(view: ClusterView, files: Files) -> Iterator[Check]:
     """A finding for each server outside, unless the servers outside may be the cluster that has the data."""
     if not outsiders.doubtful(view, files):
         for node, pod in outsiders.find(view):
+            said = []
+            for database in DATABASES:
+                if (report := view.report(database, node.name)) is not None and report.error:
+                    said.append(f"{database} server on {node.name}: {report.error}")
+                said += _listed(view, database, f"has no {node.address}")
             yield Seen(
                 f"{node.name} runs ovn-central and is a member of neither nb nor sb ("
                 f"{pod.reason or 'pod not in the cluster'}, {pod.restarts} restarts): its servers were kicked, or lost "
                 "their place while joining",
                 "a server that was kicked never joins again with its files, however often its pod is started",
-                evidence=tuple(_said_kicked_server(view, node)),
+                evidence=tuple(said),
                 hosts=(node.address,),
             )
 
 
-def _said_kicked_server(view: ClusterView, node: Node) -> Iterator[str]:
-    for database in DATABASES:
-        report = view.report(database, node.name)
-        if report is not None and report.error:
-            yield f"{database} server on {node.name}: {report.error}"
-        teller = health.teller(view, database)
-        if teller is not None:
-            yield f"{database} status of {teller[0]}: Servers: has no {node.address}"
-
-
-KICKED = Condition(id="kicked-server", find=_kicked_server, explains=("HALFWAY", "PODS", "DRIFT", "label"))
-
-
-def _one_database_only(view: ClusterView, files: Files) -> Iterator[Check]:
+@condition("one-database-only", explains=("DRIFT",))
+def one_database_only(view: ClusterView, files: Files) -> Iterator[Check]:
     """A finding for each host that only one of the two configurations has, unless the other may be of a new cluster."""
     members = {database: health.member_hosts(view, database) for database in DATABASES}
     if not all(members.values()):
         return
     doubtful = outsiders.doubtful(view, files)
-    for database, other in (DATABASES, DATABASES[::-1]):
-        if other in doubtful:
-            continue
-        for host in sorted(set(members[database]) - set(members[other])):
-            yield _one_database_only_finding(view, database, other, host)
+    for has, lacks in (DATABASES, DATABASES[::-1]):
+        for host in sorted(set(members[has]) - set(members[lacks])) if lacks not in doubtful else ():
+            joiner = next((one for one in joiners(view, lacks) if one.host == host), None)
+            state = f"; it is joining {lacks}: {reason(view, lacks, joiner)}" if joiner is not None else ""
+            todo, commands = "", tuple[str, ...]()
+            if joiner is not None and view.node_at(host) is not None and is_cut_off(joiner):
+                todo, commands = let_in(view, lacks, joiner)
+            yield Seen(
+                f"the server on {view.name_at(host)} is a member of {has} and not of {lacks}{state}",
+                f"{has} and {lacks} tolerate different failures: what one survives costs the other its majority",
+                todo,
+                commands,
+                (*_listed(view, has, f"has {host}"), *_listed(view, lacks, f"has no {host}")),
+                (host,),
+                (lacks.value,),
+            )
 
 
-def _one_database_only_finding(view: ClusterView, has: Database, lacks: Database, host: str) -> Check:
-    node = view.name_at(host)
-    joiner = next((one for one in joiners(view, lacks) if one.host == host), None)
-    state = f"; it is joining {lacks}: {reason(view, lacks, joiner)}" if joiner is not None else ""
-    seen = f"the server on {node} is a member of {has} and not of {lacks}{state}"
-    known = view.node_at(host)
-    todo, commands = "", tuple[str, ...]()
-    if joiner is not None and known is not None and is_cut_off(joiner):
-        todo, commands = let_in(view, lacks, joiner)
-    return Seen(
-        seen,
-        f"{has} and {lacks} tolerate different failures: what one survives costs the other its majority",
-        todo,
-        commands,
-        (*_said_one_database_only(view, has, host, True), *_said_one_database_only(view, lacks, host, False)),
-        (host,),
-        (lacks.value,),
-    )
-
-
-def _said_one_database_only(view: ClusterView, database: Database, host: str, listed: bool) -> Iterator[str]:
+def _listed(view: ClusterView, database: Database, words: str) -> list[str]:
+    """Evidence from the list of servers in the status that counts; nothing without such a status."""
     teller = health.teller(view, database)
-    if teller is not None:
-        yield f"{database} status of {teller[0]}: Servers: {'has' if listed else 'has no'} {host}"
+    return [f"{database} status of {teller[0]}: Servers: {words}"] if teller is not None else []
 
 
-ONE_DATABASE = Condition(id="one-database-only", find=_one_database_only, explains=("DRIFT",))
-
-
-def _pending_addition(view: ClusterView, files: Files) -> Iterator[Check]:
+@condition("pending-addition", explains=("LEADER", "ALIVE", "HALFWAY", "PODS", "DRIFT", "label"))
+def pending_addition(view: ClusterView, files: Files) -> Iterator[Check]:
     """A finding for each server that joins."""
     members = health.all_member_hosts(view)
     for database in DATABASES:
@@ -247,12 +219,8 @@ def _pending_addition(view: ClusterView, files: Files) -> Iterator[Check]:
             )
 
 
-JOINING = Condition(
-    id="pending-addition", find=_pending_addition, explains=("LEADER", "ALIVE", "HALFWAY", "PODS", "DRIFT", "label")
-)
-
-
-def _starts_anew(view: ClusterView, files: Files) -> Iterator[Check]:
+@condition("starts-anew", explains=("ALIVE", "PODS"))
+def starts_anew(view: ClusterView, files: Files) -> Iterator[Check]:
     """A finding for each server that says so while another one leads its cluster."""
     for report in view.reports:
         pair = view.leader(report.database)
@@ -269,6 +237,3 @@ def _starts_anew(view: ClusterView, files: Files) -> Iterator[Check]:
             (host_told_by(view, report),),
             (report.database.value,),
         )
-
-
-ANEW = Condition(id="starts-anew", find=_starts_anew, explains=("ALIVE", "PODS"))

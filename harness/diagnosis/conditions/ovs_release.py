@@ -9,7 +9,7 @@ from typing import NamedTuple
 from harness.cluster import ClusterView
 from harness.cluster.kube_ovn_releases import numbers
 from harness.cluster.preflight import Check
-from harness.diagnosis.base import Condition, Files, Seen
+from harness.diagnosis.base import Files, Seen, condition
 
 
 class Fault(NamedTuple):
@@ -57,7 +57,8 @@ def is_affected(release: tuple[int, int, int], fault: Fault, kube_ovn: str = "")
     return release < branch if branch is not None else release < fault.fixed[-1]
 
 
-def find(view: ClusterView, files: Files) -> Iterator[Check]:
+@condition("ovs-release", forbids=False)
+def ovs_release(view: ClusterView, files: Files) -> Iterator[Check]:
     """At most one warning, and only where the whole release is known: a branch alone does not tell."""
     match = re.fullmatch(r"v?(\d+)\.(\d+)\.(\d+)(?:\D.*)?", view.versions.ovs)
     if match is None:
@@ -71,6 +72,3 @@ def find(view: ClusterView, files: Files) -> Iterator[Check]:
             "upgrade Kube-OVN, which brings OVS with it, when there is time",
             evidence=tuple(f"mended by openvswitch/ovs {fault.commit}" for fault in found),
         )
-
-
-CONDITION = Condition(id="ovs-release", forbids=False, find=find)

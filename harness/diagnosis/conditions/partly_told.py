@@ -6,14 +6,15 @@ from collections.abc import Iterator
 
 from harness.cluster import DATABASES, ClusterView, health
 from harness.cluster.preflight import Check
-from harness.diagnosis.base import Condition, Files, Seen
+from harness.diagnosis.base import Files, Seen, condition
 from harness.diagnosis.leaderless import is_untold
 from harness.diagnosis.servers import pods_are_listed
 from harness.steps.lines import every_status
 from harness.util.shell import word
 
 
-def find(view: ClusterView, files: Files) -> Iterator[Check]:
+@condition("partly-told", general=True)
+def partly_told(view: ClusterView, files: Files) -> Iterator[Check]:
     """One finding for all that is missing."""
     told = [f"{database} status of {node}" for database in DATABASES for node, _ in view.statuses(database)]
     told += ["the pods"] * pods_are_listed(view)
@@ -30,6 +31,3 @@ def find(view: ClusterView, files: Files) -> Iterator[Check]:
             tuple(missing.values()),
             (f"there is only: {', '.join(told)}",),
         )
-
-
-CONDITION = Condition(id="partly-told", find=find, general=True)

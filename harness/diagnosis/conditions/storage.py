@@ -8,14 +8,15 @@ from collections.abc import Iterator
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Fact, Report, health
 from harness.cluster.preflight import Check
 from harness.diagnosis import kubectl
-from harness.diagnosis.base import Condition, Files, Seen
+from harness.diagnosis.base import Files, Seen, condition
 from harness.diagnosis.servers import GONE_MS, configured, host_told_by, unheard
 from harness.steps import ScaleMonitor, lines
 from harness.steps.clients import may_run
 from harness.util.shell import Expression
 
 
-def _inconsistent_data(view: ClusterView, files: Files) -> Iterator[Check]:
+@condition("inconsistent-data")
+def inconsistent_data(view: ClusterView, files: Files) -> Iterator[Check]:
     """A finding for each server whose storage has an error; a full disk has a condition of its own."""
     for report in view.reports:
         said = storage_of(report)
@@ -49,10 +50,8 @@ def storage_of(report: Report) -> str | None:
     return report.error.removeprefix("status: ") if report.error.startswith("status: ") else None
 
 
-INCONSISTENT = Condition(id="inconsistent-data", find=_inconsistent_data)
-
-
-def _replaced_file(view: ClusterView, files: Files) -> Iterator[Check]:
+@condition("replaced-file")
+def replaced_file(view: ClusterView, files: Files) -> Iterator[Check]:
     """A finding for each server whose file in the directory is not its own."""
     for report in view.reports:
         said = storage_of(report) or ""
@@ -77,19 +76,15 @@ def _all_storage(view: ClusterView, database: Database) -> str:
     return f"for p in {pods}; do {lines.storage_line(view, database, '$p', Expression('$p'))}; done"
 
 
-REPLACED = Condition(id="replaced-file", find=_replaced_file)
-
-
 WORDS = re.compile(r"no space left|disk full|quota exceeded|read-only file system|input/output error", re.I)
 """What the operating system says when a write fails for good."""
 
 
-def _disk_full(view: ClusterView, files: Files) -> Iterator[Check]:
+@condition("disk-full", explains=("ALIVE", "PODS"))
+def disk_full(view: ClusterView, files: Files) -> Iterator[Check]:
     """A finding for each server that has given up after a failed write, or names the disk."""
     for database in DATABASES:
-        for report in view.reports:
-            if report.database is not database:
-                continue
+        for report in (one for one in view.reports if one.database is database):
             status = report.status
             told = report.error if status is None else status.storage or ""
             words = WORDS.search(told)
@@ -117,10 +112,8 @@ def _disk_full(view: ClusterView, files: Files) -> Iterator[Check]:
             )
 
 
-DISK_FULL = Condition(id="disk-full", find=_disk_full, explains=("ALIVE", "PODS"))
-
-
-def _damaged_file(view: ClusterView, files: Files) -> Iterator[Check]:
+@condition("damaged-file", explains=("ALIVE", "PODS"))
+def damaged_file(view: ClusterView, files: Files) -> Iterator[Check]:
     """A finding for each member whose container ends again and again, with one database that follows its leader and one
     that has long been silent. One that only starts, or is cut off, looks alike for a while."""
     for database, other in (DATABASES, DATABASES[::-1]):
@@ -140,10 +133,8 @@ def _damaged_file(view: ClusterView, files: Files) -> Iterator[Check]:
                 )
 
 
-DAMAGED = Condition(id="damaged-file", find=_damaged_file, explains=("ALIVE", "PODS"))
-
-
-def _storage_not_asked(view: ClusterView, files: Files) -> Iterator[Check]:
+@condition("storage-not-asked", forbids=False)
+def storage_not_asked(view: ClusterView, files: Files) -> Iterator[Check]:
     """One finding for all servers that nobody has asked. Without a leader a database has other troubles first."""
     if view.knows(Fact.STORAGE):
         return
@@ -164,10 +155,8 @@ def _storage_not_asked(view: ClusterView, files: Files) -> Iterator[Check]:
     )
 
 
-NOT_ASKED = Condition(id="storage-not-asked", forbids=False, find=_storage_not_asked)
-
-
-def _stale_files(view: ClusterView, files: Files) -> Iterator[Check]:
+@condition("FILES", forbids=False, general=True)
+def stale_files(view: ClusterView, files: Files) -> Iterator[Check]:
     """A warning for each node that is in neither raft nor NODE_IPS and has files, or a saved raft header alone."""
     members = health.all_member_hosts(view)
     for node in view.nodes:
@@ -175,12 +164,8 @@ def _stale_files(view: ClusterView, files: Files) -> Iterator[Check]:
         if not names or node.address in members or node.address in view.node_ips:
             continue
         led = all(view.leader(database) is not None for database in DATABASES)
-        away = [
-            one
-            for db in DATABASES
-            if {db.file, db.header} & set(names)
-            for one in kubectl.move_away(view, db, node.name)
-        ]
+        there = [db for db in DATABASES if {db.file, db.header} & set(names)]
+        away = [one for db in there for one in kubectl.move_away(view, db, node.name)]
         yield Seen(
             f"{', '.join(names)} on {node.name}, which is no member",
             "a server that starts from them crash-loops, or joins with a dead id",
@@ -191,6 +176,3 @@ def _stale_files(view: ClusterView, files: Files) -> Iterator[Check]:
             tuple(f"{kubectl.DIRECTORY_IN_POD} of {node.name}: {name}" for name in names),
             (node.address,),
         )
-
-
-STALE = Condition(id="FILES", forbids=False, find=_stale_files, general=True)

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from harness.cluster import CENTRAL, DATABASES, ClusterView
 from harness.cluster.preflight import Check
 from harness.diagnosis import kubectl
-from harness.diagnosis.base import Condition, Files, Seen
+from harness.diagnosis.base import Files, Seen, condition
 from harness.diagnosis.outsiders import other_scheme
 from harness.diagnosis.servers import configured
 
@@ -23,7 +23,8 @@ def _switched(view: ClusterView) -> tuple[str, tuple[str, ...]]:
     return own if names else "", names
 
 
-def _tls_off(view: ClusterView, files: Files) -> Iterator[Check]:
+@condition("tls-off", explains=("majority-away", "LEADER", "ALIVE", "PODS", "ROLLOUT"))
+def tls_off(view: ClusterView, files: Files) -> Iterator[Check]:
     """One finding for both databases. It is the cause of all that is silent meanwhile."""
     own, names = _switched(view)
     if own == "tcp":
@@ -38,10 +39,8 @@ def _tls_off(view: ClusterView, files: Files) -> Iterator[Check]:
         )
 
 
-OFF = Condition(id="tls-off", find=_tls_off, explains=("majority-away", "LEADER", "ALIVE", "PODS", "ROLLOUT"))
-
-
-def _tls_rotation(view: ClusterView, files: Files) -> Iterator[Check]:
+@condition("tls-rotation", explains=("ALIVE",))
+def tls_rotation(view: ClusterView, files: Files) -> Iterator[Check]:
     """A finding for each member that runs, as Kubernetes says, and that its leader has no TLS connection to."""
     for database in DATABASES:
         pair = view.leader(database)
@@ -67,10 +66,8 @@ def _tls_rotation(view: ClusterView, files: Files) -> Iterator[Check]:
             )
 
 
-ROTATION = Condition(id="tls-rotation", find=_tls_rotation, explains=("ALIVE",))
-
-
-def _tls_switched(view: ClusterView, files: Files) -> Iterator[Check]:
+@condition("tls-switched", general=True)
+def tls_switched(view: ClusterView, files: Files) -> Iterator[Check]:
     """One finding for both databases. Only plans that let a server join, or join anew, are refused for it."""
     own, names = _switched(view)
     if own == "ssl":
@@ -82,6 +79,3 @@ def _tls_switched(view: ClusterView, files: Files) -> Iterator[Check]:
             evidence=(f"ENABLE_SSL of {CENTRAL}: true", f"{' and '.join(names)}: members at tcp: addresses"),
             databases=names,
         )
-
-
-SWITCHED = Condition(id="tls-switched", find=_tls_switched, general=True)
