@@ -10,7 +10,6 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from datetime import datetime
 from pathlib import Path
-from typing import Any
 
 from harness.cluster import Database
 from harness.errors import BadInput
@@ -85,24 +84,16 @@ def read_backup(path: Path) -> BackupFile:
         raise BadInput(f"{path} has no data", why=f"its table {table} is empty", todo="name another backup")
     rows = {one: len(answer.get("rows", [])) for one, answer in zip(TABLES[database], found[1:], strict=False)}
     version = _tool(path, "db-version", str(path)).strip()
-    identity = _identity(found[0]["rows"][0])
-    return BackupFile(path, database, rows, identity, written, digest, version, _columns(path))
-
-
-def _columns(path: Path) -> dict[str, str]:
-    """From the file's first record, which is the schema (ovsdb(5))."""
+    identity = str(dict(found[0]["rows"][0]["options"][1]).get(IDENTITY, ""))
     with path.open("rb") as file:
         file.readline()
-        schema = json.loads(file.readline())
-    return {
-        f"{table}.{column}": json.dumps(described, sort_keys=True)
-        for table, known in schema["tables"].items()
+        tables = json.loads(file.readline())["tables"]  # the first record is the schema (ovsdb(5))
+    columns = {
+        f"{one}.{column}": json.dumps(described, sort_keys=True)
+        for one, known in tables.items()
         for column, described in known["columns"].items()
     }
-
-
-def _identity(row: dict[str, Any]) -> str:
-    return str(dict(row["options"][1]).get(IDENTITY, ""))
+    return BackupFile(path, database, rows, identity, written, digest, version, columns)
 
 
 def _tool(path: Path, *command: str) -> str:

@@ -7,7 +7,6 @@ gave them away. Pure: the object may come from an API server or from a file.
 from __future__ import annotations
 
 import re
-from collections import Counter
 from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any
@@ -124,16 +123,12 @@ def _label(template: Object, nodes: list[Object]) -> tuple[str, str]:
         seen = f"deployment/{CENTRAL} is placed by {shown or 'no single node label'}"
         todo = "let one label place it: MASTER_NODES_LABEL (chart v2: masterNodesLabels, and no central.nodeAffinity)"
         raise Refused(seen, why="exactly one label can be moved from node to node", todo=todo)
-    return own[0], needed[own[0]] or _usual(nodes, own[0])
-
-
-def _usual(nodes: list[Object], key: str) -> str:
-    """The value that nodes have, where the label only needs to exist."""
-    values = Counter((n["metadata"].get("labels") or {}).get(key) for n in nodes)
-    values.pop(None, None)
+    key = own[0]
+    if needed[key]:
+        return key, needed[key]
+    # The label only needs to exist: its value is the one that nodes have.
+    values = {str(value) for node in nodes if (value := (node["metadata"].get("labels") or {}).get(key)) is not None}
     if len(values) > 1:
-        shown = ", ".join(f"{key}={value}" for value in sorted(map(str, values)))
-        raise Refused(
-            f"nodes have {shown}", why="one label and value names the ovn-central nodes", todo="make them alike"
-        )
-    return str(next(iter(values), ""))
+        seen = f"nodes have {', '.join(f'{key}={value}' for value in sorted(values))}"
+        raise Refused(seen, why="one label and value names the ovn-central nodes", todo="make them alike")
+    return key, next(iter(values), "")

@@ -18,25 +18,18 @@ def node(item: Object, listed: tuple[str, ...]) -> Node:
     """A node; ``listed`` (NODE_IPS) decides which of several internal addresses is the one that raft uses."""
     meta, status = item["metadata"], item.get("status", {})
     internal = [a["address"] for a in status.get("addresses") or [] if a.get("type") == "InternalIP"]
+    # The address that is in NODE_IPS, as it is written there; otherwise the first of the same family, or the first one.
+    spelled = {same(address): address for address in listed}
+    known = [spelled[same(address)] for address in internal if same(address) in spelled]
+    family = [address for address in internal if listed and (":" in address) == (":" in listed[0])]
     return Node(
         name=meta["name"],
-        address=_chosen(internal, listed),
+        address=next(iter(known or family or internal), ""),
         labels=dict(meta.get("labels") or {}),
         ready=(condition(item, "Ready") or {}).get("status") == "True",
         unschedulable=bool(item.get("spec", {}).get("unschedulable", False)),
         taints=tuple((t["key"], t.get("value", ""), t["effect"]) for t in item.get("spec", {}).get("taints") or []),
     )
-
-
-def _chosen(addresses: list[str], listed: tuple[str, ...]) -> str:
-    """The address that is in NODE_IPS, as it is written there; otherwise the first of the same family, or the first
-    one."""
-    spelled = {same(address): address for address in listed}
-    for address in addresses:
-        if same(address) in spelled:
-            return spelled[same(address)]
-    family = ":" in listed[0] if listed else None
-    return next((a for a in addresses if family is None or (":" in a) == family), addresses[0] if addresses else "")
 
 
 def same(address: str) -> str:
@@ -101,7 +94,10 @@ def workload(kind: str, item: Object, container: str) -> Workload:
     daemon = kind == "DaemonSet"
     replicas = status.get("desiredNumberScheduled", 0) if daemon else spec.get("replicas", 1)
     how = spec.get("updateStrategy" if daemon else "strategy") or {}
-    surge, unavailable = _limits(how.get("rollingUpdate") or {}, replicas, daemon)
+    # As numbers of pods: percentages are rounded up for maxSurge and down for maxUnavailable, but not both to 0.
+    rolling = how.get("rollingUpdate") or {}
+    surge = _pods(rolling.get("maxSurge", 0 if daemon else "25%"), replicas, math.ceil)
+    unavailable = _pods(rolling.get("maxUnavailable", 1 if daemon else "25%"), replicas, math.floor)
     names = (
         ("updatedNumberScheduled", "numberReady", "numberAvailable", "currentNumberScheduled")
         if daemon
@@ -122,7 +118,7 @@ def workload(kind: str, item: Object, container: str) -> Workload:
         min_ready_seconds=spec.get("minReadySeconds", 0),
         strategy=how.get("type", "RollingUpdate"),
         max_surge=surge,
-        max_unavailable=unavailable,
+        max_unavailable=unavailable if surge or unavailable else 1,
         managed_by=managers.manager(item["metadata"]),
         placing={key: spec["template"]["spec"][key] for key in _PLACING if key in spec["template"]["spec"]},
     )
@@ -158,14 +154,6 @@ def condition(item: Object, kind: str) -> Object | None:
 def moment(text: str | None) -> float | None:
     """An RFC 3339 time as seconds since 1970."""
     return datetime.fromisoformat(text.replace("Z", "+00:00")).timestamp() if text else None
-
-
-def _limits(rolling: Object, replicas: int, daemon: bool) -> tuple[int, int]:
-    """maxSurge and maxUnavailable as numbers of pods: percentages are rounded up for the first and down for the second,
-    but not both to 0."""
-    surge = _pods(rolling.get("maxSurge", 0 if daemon else "25%"), replicas, math.ceil)
-    unavailable = _pods(rolling.get("maxUnavailable", 1 if daemon else "25%"), replicas, math.floor)
-    return surge, unavailable if surge or unavailable else 1
 
 
 def _pods(value: Any, replicas: int, rounding: Any) -> int:
@@ -262,8 +250,8 @@ def lacks(pod: Object, item: Object) -> list[str]:
 
 
 def _is_known(field: str, template: Object, made: Object) -> bool:
-    """Whether a pod has it otherwise though nobody has changed the template: admission may take an image from another
-    registry, or by its digest, and pull it always."""
+    """Whether ``field`` may differ in a pod though nobody has changed the template: admission may take an image from
+    another registry, or by its digest, and pull it always."""
     if not field.endswith(".image"):
         return field.endswith((".env.NODE_IPS.value", ".imagePullPolicy"))
     there, wanted = (container_named(one, field.split(".")[1])["image"].rpartition("/")[2] for one in (made, template))

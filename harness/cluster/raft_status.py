@@ -276,10 +276,13 @@ def parse(text: str) -> MemberStatus:
     for kind in KINDS:
         taken = 0
         while (found := _find(kind, taken, lines, position)) is not None:
-            _add(fields, _read(kind, text, lines, found, fields.get("role")))
+            for name, value in _read(kind, text, lines, found, fields.get("role")).items():
+                fields[name] = fields[name] + value if name in fields else value
             position, taken = found + 1, taken + 1
         if not taken and kind.times is Times.ONCE:
-            raise _unexpected(kind, text, lines, position)
+            if position < len(lines):
+                raise _problem(kind.wanted, text, lines, position)
+            raise classify_error(text) or Truncated(*lines[-1], f"{kind.wanted} after this, but the text ends")
     if position < len(lines):
         raise _problem("expected nothing more", text, lines, position)
     fields.setdefault("disconnections", None)
@@ -321,18 +324,17 @@ def _find(kind: Kind, taken: int, lines: list[tuple[int, str]], position: int) -
         return None
     while kind.label not in ("", _STORAGE) and position < len(lines) and _is_foreign(lines[position][1]):
         position += 1
-    return position if position < len(lines) and _is_next(kind, lines[position][1]) else None
+    if position == len(lines):
+        return None
+    line = lines[position][1]
+    if kind is _SERVER_LINE:
+        return position if " (" in line and not line.startswith(_STORAGE) else None
+    return position if (kind.fits(line) if kind.label else kind.shape.fullmatch(line)) else None
 
 
 def _is_foreign(line: str) -> bool:
     known = any(kind.label and kind.fits(line) for kind in KINDS)
     return not known and _FOREIGN.fullmatch(line) is not None and classify_error(line) is None
-
-
-def _is_next(kind: Kind, line: str) -> bool:
-    if kind is _SERVER_LINE:
-        return " (" in line and not line.startswith(_STORAGE)
-    return kind.fits(line) if kind.label else kind.shape.fullmatch(line) is not None
 
 
 def _read(kind: Kind, text: str, lines: list[tuple[int, str]], position: int, role: str | None) -> Fields:
@@ -346,18 +348,6 @@ def _read(kind: Kind, text: str, lines: list[tuple[int, str]], position: int, ro
         return kind.build(found)
     except ValueError as error:
         raise _problem(str(error), text, lines, position) from None
-
-
-def _add(fields: dict[str, Any], more: Fields) -> None:
-    for name, value in more.items():
-        fields[name] = fields[name] + value if name in fields else value
-
-
-def _unexpected(kind: Kind, text: str, lines: list[tuple[int, str]], position: int) -> StatusError:
-    if position >= len(lines):
-        number, line = lines[-1]
-        return classify_error(text) or Truncated(number, line, f"{kind.wanted} after this, but the text ends")
-    return _problem(kind.wanted, text, lines, position)
 
 
 def _problem(reason: str, text: str, lines: list[tuple[int, str]], position: int) -> StatusError:
@@ -374,11 +364,10 @@ def _problem(reason: str, text: str, lines: list[tuple[int, str]], position: int
 
 def render(status: MemberStatus) -> str:
     """Exactly what ``ovs-appctl cluster/status`` prints, and the line below it if ``storage`` is known."""
-    lines = [*_head(status), "", *_elections(status), *_tail(status)]
-    return "\n".join(lines) + "\n"
+    return "\n".join(_lines(status)) + "\n"
 
 
-def _head(s: MemberStatus) -> Iterator[str]:
+def _lines(s: MemberStatus) -> Iterator[str]:
     yield s.nickname
     yield f"Name: {s.database}"
     yield "Cluster ID: " + ("not yet known" if s.cluster_id is None else f"{s.cluster_id[:4]} ({s.cluster_id})")
@@ -394,33 +383,24 @@ def _head(s: MemberStatus) -> Iterator[str]:
     yield f"Term: {s.term}"
     yield f"Leader: {s.leader}"
     yield f"Vote: {s.vote}"
-
-
-def _elections(s: MemberStatus) -> Iterator[str]:
+    yield ""
     if s.election_started_ms is not None:
         yield f"Last Election started {s.election_started_ms} ms ago, reason: {s.election_reason or 'timeout'}"
     if s.election_won_ms is not None:
         yield f"Last Election won: {s.election_won_ms} ms ago"
     changing = "" if s.election_timer_new is None else f" (changing to {s.election_timer_new})"
     yield f"Election timer: {s.election_timer}{changing}"
-
-
-def _tail(s: MemberStatus) -> Iterator[str]:
     yield f"Log: [{s.log_start}, {s.log_end}]"
     yield f"Entries not yet committed: {s.uncommitted}"
     yield f"Entries not yet applied: {s.unapplied}"
-    yield " ".join(["Connections:", *map(_connection_text, s.connections)])
+    arrows = ((f"{'->' if one.outgoing else '<-'}{one.nickname}", one.connected) for one in s.connections)
+    yield " ".join(["Connections:", *(text if connected else f"({text})" for text, connected in arrows)])
     if s.disconnections is not None:
         yield f"Disconnections: {s.disconnections}"
     yield "Servers:"
     yield from map(_server_text, s.servers)
     if s.storage is not None:
         yield f"status: {s.storage}"
-
-
-def _connection_text(item: PeerConnection) -> str:
-    text = f"{'->' if item.outgoing else '<-'}{item.nickname}"
-    return text if item.connected else f"({text})"
 
 
 def _server_text(entry: ServerEntry) -> str:

@@ -5,6 +5,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterable, Mapping
+from contextlib import suppress
 from dataclasses import asdict, dataclass, fields, replace
 from datetime import UTC, datetime
 from typing import Any
@@ -105,10 +106,8 @@ def load(text: str) -> tuple[RunRecord, ...]:
         return ()
     found = []
     for item in items if isinstance(items, list) else ():
-        try:
+        with suppress(TypeError, ValueError, AttributeError):
             found.append(from_dict(item))
-        except (TypeError, ValueError, AttributeError):
-            continue
     return tuple(found)
 
 

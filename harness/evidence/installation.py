@@ -4,8 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
-from functools import partial
-from typing import Any
 
 from harness.cluster import CENTRAL, Fact, Node, Pod, Workload, deployed, kube_objects, placement
 from harness.cluster.addresses import host_of, is_ip, join_list, split_list
@@ -19,7 +17,6 @@ from harness.steps.base import CONTROLLER, MONITOR
 
 LABEL = ("kube-ovn/role", "master")
 DIRECTORY = "/etc/origin/ovn"
-_COUNTS = ("replicas", "updated", "ready", "available", "current")
 
 
 @dataclass(frozen=True, slots=True)
@@ -123,22 +120,15 @@ def workloads(
     if clients or _clients_are_elsewhere(found, namespace):
         return (made, *clients, *monitor), True
     release = max(found.releases.kube_ovn, default="", key=_numbers)
-    # ovs-ovn has the strategy OnDelete before Kube-OVN v1.12.1 (dist/images/install.sh); that is also assumed for an
-    # unknown release.
-    strategy = "OnDelete" if _numbers(release) < (1, 12, 1) else "RollingUpdate"
-    controllers, agents = (dict[str, Any].fromkeys(_COUNTS, count) for count in counts)
-    client = partial(Workload, env={"OVN_DB_IPS": value})
-    usual = [
-        client("Deployment", CONTROLLER, CONTROLLER, strategy="RollingUpdate", **controllers),
-        client("DaemonSet", "ovs-ovn", "ovs", strategy=strategy, **agents),
-    ]
-    rows = {row.name: row for row in found.workloads if row.name not in seen}  # tables tell the numbers of pods
-    return tuple(
-        replace(one, replicas=row.replicas, updated=row.updated, ready=row.ready, available=row.available)
-        if (row := rows.get(one.name))
-        else one
-        for one in (made, *usual, *monitor)
-    ), False
+    usual = [_client("Deployment", CONTROLLER, CONTROLLER, value, counts[0], release)]
+    usual += [_client("DaemonSet", "ovs-ovn", "ovs", value, counts[1], release)]
+    assumed = {one.name: one for one in (made, *usual, *monitor)}
+    for row in found.workloads:  # tables tell the numbers of pods
+        if row.name not in seen:
+            assumed[row.name] = replace(
+                assumed[row.name], replicas=row.replicas, updated=row.updated, ready=row.ready, available=row.available
+            )
+    return tuple(assumed.values()), False
 
 
 def check_place(found: Gathered) -> None:
@@ -209,6 +199,16 @@ def _central(pods: Sequence[Pod], node_ips: str) -> Workload:
         current=len(active),
         template=template,
     )
+
+
+def _client(kind: str, name: str, app: str, value: str, count: int, release: str) -> Workload:
+    """A workload that connects to ovn-central, with all of its ``count`` pods up to date.
+
+    ``ovs-ovn`` has the strategy OnDelete before Kube-OVN v1.12.1 (dist/images/install.sh); that is also assumed for an
+    unknown release.
+    """
+    strategy = "OnDelete" if kind == "DaemonSet" and _numbers(release) < (1, 12, 1) else "RollingUpdate"
+    return Workload(kind, name, app, count, {"OVN_DB_IPS": value}, count, count, count, count, strategy=strategy)
 
 
 def _numbers(release: str) -> tuple[int, ...]:

@@ -44,9 +44,9 @@ def _suite(found: GateResult) -> ElementTree.Element:
         cases.append(_case(found, f"no worse than {found.base}", "; ".join(found.worse), "\n".join(found.worse), 0.0))
     failed = sum(case.find("failure") is not None for case in cases)
     skipped = sum(case.find("skipped") is not None for case in cases)
-    told = {"tests": str(len(cases)), "failures": str(failed), "errors": "0", "skipped": str(skipped)}
-    told["time"] = f"{found.seconds:.1f}"
-    suite = ElementTree.Element("testsuite", {"name": _legal(found.subject.label), **told})
+    counts = {"tests": str(len(cases)), "failures": str(failed), "errors": "0", "skipped": str(skipped)}
+    suite = ElementTree.Element("testsuite", {"name": _legal(found.subject.label), **counts})
+    suite.set("time", f"{found.seconds:.1f}")
     suite.extend(cases)
     return suite
 
