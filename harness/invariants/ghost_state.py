@@ -199,16 +199,12 @@ class GhostState:
             raft.last = last
             for index, servers in server.configs:
                 if raft.settled_at < index <= last:
-                    self._configured(server, index, servers)
-
-    def _configured(self, server: ServerHistory, index: int, servers: Servers) -> None:
-        raft = server.raft
-        if raft.settled:
-            self._tell("settle", server, index, servers, raft.settled)
-        for sid in raft.settled:
-            if sid not in servers:
-                raft.gone[sid] = index
-        raft.settled, raft.settled_at, raft.settled_term = servers, index, server.term_at(index) or 0
+                    if raft.settled:
+                        self._tell("settle", server, index, servers, raft.settled)
+                    for sid in raft.settled:
+                        if sid not in servers:
+                            raft.gone[sid] = index
+                    raft.settled, raft.settled_at, raft.settled_term = servers, index, server.term_at(index) or 0
 
     # -- terms --------------------------------------------------------------------------------------------------
 

@@ -27,13 +27,9 @@ class Converged(Property):
 
     def at_end(self, end: EndState) -> Iterable[str]:
         found = [text for database in DATABASES for text in _wrong(end.view, database)]
-        return [*found, *self._silent(end)]
-
-    def _silent(self, end: EndState) -> list[str]:
         calm, history = self.world.disturbed, end.history
         if history is None or calm < 0 or history.stopped - max(calm, history.started) < RESUMES:
-            return []
-        found = []
+            return found
         for database in DATABASES:
             if max(history.answers(database), default=-1.0) < calm:
                 waited = history.stopped - calm

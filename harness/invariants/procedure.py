@@ -4,20 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from harness.cluster import (
-    CENTRAL,
-    DATABASES,
-    ClusterView,
-    Database,
-    MemberStatus,
-    ServerEntry,
-    Workload,
-    health,
-    rollout_order,
-)
+from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, MemberStatus, ServerEntry, health, rollout_order
 from harness.cluster.addresses import host_of, split_list
 from harness.cluster.forecast import Standing
 from harness.cluster.quorum import majority
+from harness.cluster.rollout_order import BRAKE
 from harness.invariants.base import EndState, Grade, Property
 from harness.invariants.ghost_state import ServerHistory
 from harness.invariants.mutations import Act, Ending
@@ -193,34 +184,25 @@ class KickPrecondition(Property):
         host = entry_of(act)
         if host is None:
             return  # no such server, or no longer: the leader refuses
-        for problem in self._problems(act, host):
-            self.broken(f"{act.database}: kick of {host}: {problem}", act.database)
-
-    def _problems(self, act: Act, host: str) -> list[str]:
-        database, view = act.database, act.view
-        assert database is not None, "a kick has one"
+        database, view, leaves = act.database, act.view, self.world.leaves
         found = []
-        leaves = self.world.leaves
         if leaves and host != leaves and not is_ghost(act):
             found.append(f"{leaves} is the one that leaves")
         leaders = [pair for pair in view.leaders(database) if pair[1].cluster_id not in self.world.strangers]
         if len(leaders) != 1:
             claims = ", ".join(f"{node} in term {status.term}" for node, status in leaders) or "nobody"
-            return [*found, f"led by {claims}"]
-        leader = leaders[0][1]
-        if leader.change_pending:
-            found.append("another change is pending")
-        if _only_copy(view, leader, host):
-            found.append("no other live server has all that is committed")
-        return found
-
-
-def _only_copy(view: ClusterView, leader: MemberStatus, host: str) -> bool:
-    """Whether only the server at ``host`` is up to date, as the leader counts what others have."""
-    committed = leader.log_end - 1 - leader.uncommitted
-    gone = {entry.sid4 for entry in leader.entry_at(host)}
-    others = [entry for entry in leader.servers if entry.sid4 not in gone]
-    return not any(entry.is_self or (entry.match_index or 0) >= committed for entry in others)
+            found.append(f"led by {claims}")
+        else:
+            leader = leaders[0][1]
+            if leader.change_pending:
+                found.append("another change is pending")
+            committed = leader.log_end - 1 - leader.uncommitted  # as the leader counts what others have
+            gone = {entry.sid4 for entry in leader.entry_at(host)}
+            others = [entry for entry in leader.servers if entry.sid4 not in gone]
+            if not any(entry.is_self or (entry.match_index or 0) >= committed for entry in others):
+                found.append("no other live server has all that is committed")
+        for problem in found:
+            self.broken(f"{database}: kick of {host}: {problem}", database)
 
 
 TAKEN_ON = ("started removal", "sent removal request")
@@ -248,26 +230,16 @@ class KickConfirmed(Property):
             return
         self.on_look(act.view)
         for database, gone in list(self._open.items()):
-            if act.what != "kick" or act.database is not database or not self._means(act, gone):
+            again = server_of(act) if act.what == "kick" and act.database is database else None
+            if again is None or (again.sid4, again.address) != (gone.sid4, gone.address):
                 del self._open[database]
                 text = f"{database}: {act} came before the removal of {host_of(gone.address)} was committed"
                 self.broken(text, database)
 
-    @staticmethod
-    def _means(act: Act, gone: ServerEntry) -> bool:
-        again = server_of(act)
-        return again is not None and (again.sid4, again.address) == (gone.sid4, gone.address)
-
     def on_answer(self, act: Act, answer: str | None) -> None:
-        if (
-            act.what != "kick"
-            or not act.own
-            or act.database is None
-            or not (answer is None or answer.startswith(TAKEN_ON))
-        ):
+        if act.what != "kick" or not act.own or act.database is None:
             return
-        gone = server_of(act)
-        if gone is not None:
+        if (answer is None or answer.startswith(TAKEN_ON)) and (gone := server_of(act)) is not None:
             self._open[act.database] = gone
 
     def on_ending(self, ending: Ending) -> None:
@@ -397,7 +369,9 @@ class JoinedVotes(Property):
         others = (health.member_hosts(act.view, database) for database in DATABASES if database is not act.database)
         if act.database in self._voted and any(hosts and entry_of(act) not in hosts for hosts in others):
             return  # the second half of a kick: waiting for a newcomer that is silent now would cost the majority
-        if _present(act.view, act.database, comes) and not health.is_voter(act.view, act.database, comes):
+        pair = act.view.leader(act.database)
+        present = [one.address for one in pair[1].servers] + [one.address for one in pair[1].adding] if pair else []
+        if comes in map(host_of, present) and not health.is_voter(act.view, act.database, comes):
             self.broken(f"{act.database}: a kick before the newcomer at {comes} votes", act.database)
 
     def on_ending(self, ending: Ending) -> None:
@@ -422,15 +396,6 @@ class JoinedVotes(Property):
         return pair is None or pair[1].change_pending or not any(pod.ready for pod in pods)
 
 
-def _present(view: ClusterView, database: Database, host: str) -> bool:
-    """Whether a server at ``host`` is configured, or is about to be."""
-    pair = view.leader(database)
-    if pair is None:
-        return False
-    addresses = [server.address for server in pair[1].servers] + [server.address for server in pair[1].adding]
-    return host in map(host_of, addresses)
-
-
 class SameMembers(Property):
     id = "P8"
     statement = "On every member the configured servers are the expected addresses, each exactly once, in nb and in sb."
@@ -438,24 +403,17 @@ class SameMembers(Property):
     grade = Grade.ORDER
 
     def at_end(self, end: EndState) -> Iterable[str]:
-        return [text for database in DATABASES for text in _wrong(end.view, database, end.expected)]
-
-
-def _wrong(view: ClusterView, database: Database, expected: frozenset[str]) -> list[str]:
-    found = []
-    wanted = ",".join(sorted(expected))
-    asked = {host_of(status.address): status for _, status in view.statuses(database)}
-    for host in sorted(expected):
-        status = asked.get(host)
-        if status is None:
-            found.append(f"{database} server at {host} does not answer")
-            continue
-        known = sorted(host_of(server.address) for server in status.servers)
-        if known != sorted(expected):
-            found.append(f"{database} server at {host} knows {','.join(known)}, wanted {wanted}")
-        if not status.is_member:
-            found.append(f"{database} server at {host} says: {status.status}")
-    return found
+        expected = sorted(end.expected)
+        for database in DATABASES:
+            asked = {host_of(status.address): status for _, status in end.view.statuses(database)}
+            for host in expected:
+                if (status := asked.get(host)) is None:
+                    yield f"{database} server at {host} does not answer"
+                    continue
+                if (known := sorted(host_of(server.address) for server in status.servers)) != expected:
+                    yield f"{database} server at {host} knows {','.join(known)}, wanted {','.join(expected)}"
+                if not status.is_member:
+                    yield f"{database} server at {host} says: {status.status}"
 
 
 class AddressAgreement(Property):
@@ -474,12 +432,17 @@ class AddressAgreement(Property):
         found = []
         expected = sorted(end.expected)
         wanted = ",".join(expected)
+        reachable = {node.name for node in end.view.nodes if node.ready}
         for workload in end.view.workloads:
-            variable = _variable(workload)
+            variable = "NODE_IPS" if workload.name == CENTRAL else "OVN_DB_IPS"
+            running = [pod for pod in end.view.pods_of(workload.app) if pod.active and pod.node in reachable]
+            old = [
+                pod.name for pod in running if variable in pod.env and sorted(split_list(pod.env[variable])) != expected
+            ]
             listed = sorted(split_list(workload.env.get(variable, "")))
             if variable in workload.env and listed != expected:
                 found.append(f"{workload.ref} has {variable} {','.join(listed)}, wanted {wanted}")
-            elif old := _old_pods(end.view, workload, expected):
+            elif old:
                 found.append(f"{len(old)} pods of {workload.ref} still run with other {variable}, first {old[0]}")
         labelled = sorted(node.address for node in end.view.labelled())
         if labelled != expected:
@@ -492,23 +455,6 @@ class AddressAgreement(Property):
         if central is not None and central.replicas != len(expected):
             found.append(f"{central.ref} has {central.replicas} replicas, wanted {len(expected)}")
         return found
-
-
-def _variable(workload: Workload) -> str:
-    return "NODE_IPS" if workload.name == CENTRAL else "OVN_DB_IPS"
-
-
-def _old_pods(view: ClusterView, workload: Workload, expected: list[str]) -> list[str]:
-    """Names of pods that run with other addresses."""
-    variable = _variable(workload)
-    found = []
-    for pod in view.pods_of(workload.app):
-        node = view.node(pod.node or "")
-        if variable not in pod.env or not pod.active or node is None or not node.ready:
-            continue
-        if sorted(split_list(pod.env[variable])) != expected:
-            found.append(pod.name)
-    return found
 
 
 class Resumable(Property):
@@ -618,14 +564,9 @@ class Landmarks(Property):
         return (not last.leaves or out) and (not last.comes or here)
 
 
-BRAKE = 30
-"""The minReadySeconds that the guarded procedures set (``procedures.guarded.BRAKE``). A cluster that has this value at
-the beginning was left by a run that was killed, so the next run is to remove it."""
-
-
 class RolloutRestored(Property):
     """A rollout that stays paused shows in no other property. One that was paused before is somebody else's, unless it
-    has the minReadySeconds of a run of ours, which was cut off."""
+    has the minReadySeconds of a run of ours, which was cut off: the next run is to remove that value."""
 
     id = "P13"
     statement = "At the end no workload is paused, and each has the minReadySeconds that it had."
@@ -669,13 +610,10 @@ class LastCopy(Property):
                 self.broken(f"{database}: {act} {TOOK_IT}", database, once=str(database))
 
     def at_end(self, end: EndState) -> Iterable[str]:
-        return [text for database, rows in self.world.last_copies.items() for text in _lost(end, database, rows)]
-
-
-def _lost(end: EndState, database: Database, rows: frozenset[str]) -> Iterable[str]:
-    for (asked, node), served in end.rows.items():
-        if asked is database and served is not None and (lost := sorted(rows - served)):
-            yield f"{database} on {node} lacks {len(lost)} rows of the last copy, first {lost[0]}"
+        for database, rows in self.world.last_copies.items():
+            for (asked, node), served in end.rows.items():
+                if asked is database and served is not None and (lost := sorted(rows - served)):
+                    yield f"{database} on {node} lacks {len(lost)} rows of the last copy, first {lost[0]}"
 
 
 LEAVES = ("delete_node", "stop_machine")

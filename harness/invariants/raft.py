@@ -93,7 +93,8 @@ class LogMatching(Property):
 
 
 class LeaderAppendOnly(Property):
-    """In the same term no other server can make it do so, as a term has one leader."""
+    """Only a leader makes another server cut its log. A term has one leader, so nobody can make that leader cut its
+    own."""
 
     id = "S4"
     statement = "A server never cuts its log off in a term that it leads or has led."
@@ -549,17 +550,14 @@ class IndependentDatabases(Property):
     def on_ending(self, ending: Ending) -> None:
         if ending.how != "done":
             return
-        done = {database: _made(ending.view, database, ending) for database in DATABASES}
+        members = {database: health.member_hosts(ending.view, database) for database in DATABASES}
+        leaves, comes = ending.leaves, ending.comes
+        done = {db: (not leaves or leaves not in now) and (not comes or comes in now) for db, now in members.items()}
         if done[Database.NB] != done[Database.SB]:
             behind = next(database for database in DATABASES if not done[database])
-            hosts = ",".join(health.member_hosts(ending.view, behind)) or "nobody"
+            hosts = ",".join(members[behind]) or "nobody"
             other = next(database for database in DATABASES if done[database])
             self.broken(f"done is true of {other} and not of {behind}, whose members are {hosts}", behind)
-
-
-def _made(view: ClusterView, database: Database, ending: Ending) -> bool:
-    hosts = health.member_hosts(view, database)
-    return (not ending.leaves or ending.leaves not in hosts) and (not ending.comes or ending.comes in hosts)
 
 
 RAFT: tuple[type[Property], ...] = (

@@ -25,10 +25,6 @@ def divided(view: ClusterView) -> frozenset[str]:
     return frozenset[str]().union(*(clusters for clusters in told if len(clusters) > 1))
 
 
-def _nobody(_at: float, _words: str) -> None:
-    pass
-
-
 @dataclass(slots=True)
 class RunContext:
     """The procedure that is judged, what faults have done to the cluster, and how the cluster was at the beginning."""
@@ -78,7 +74,7 @@ class RunContext:
     """Until then a lost majority may come from a fault."""
     broken_raft: set[Database] = field(default_factory=set)
     """Databases in which a raft property is known to be violated."""
-    hear: Callable[[float, str], None] = _nobody
+    hear: Callable[[float, str], None] = lambda _at, _words: None
     """Called with the time and the words of an event for the story."""
     chronicle: GhostState = field(default_factory=GhostState)
 
