@@ -15,7 +15,7 @@ from __future__ import annotations
 import sys
 from ast import literal_eval
 from collections.abc import Iterator, Sequence
-from functools import cache, partial
+from functools import cache, partial, reduce
 from importlib import import_module
 from importlib.machinery import ModuleSpec, PathFinder
 from importlib.util import find_spec
@@ -72,21 +72,16 @@ def released(module: str, name: str) -> object:
         return partial(_refuse, f"{module}.{name}", there.gone[name])
     if there is None or not (there.module or name in there.names):
         raise AttributeError(f"module {module!r} has no attribute {name!r}")
-    return _value(there.names.get(name, f"{there.module}:{name}"))
-
-
-def _value(place: str) -> object:
-    module, is_name, names = place.partition(":")
+    place = there.names.get(name, f"{there.module}:{name}")
+    home, is_name, paths = place.partition(":")
     if not is_name:
         return literal_eval(place)
-    values = tuple(_attribute(import_module(module), name) for name in names.split(","))
+    values = tuple(reduce(_attribute, path.split("."), import_module(home)) for path in paths.split(","))
     return values if len(values) > 1 else values[0]
 
 
-def _attribute(value: Any, path: str) -> object:
-    for name in path.split("."):
-        value = value[name] if isinstance(value, dict) else getattr(value, name)
-    return value
+def _attribute(value: Any, name: str) -> Any:
+    return value[name] if isinstance(value, dict) else getattr(value, name)
 
 
 def _refuse(old: str, instead: str, *_: object, **__: object) -> None:

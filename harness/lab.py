@@ -38,36 +38,24 @@ class Lab:
         Without ``spec`` it has as many members as the marker ``ovn(nodes=...)`` says. ``tape`` decides the choices of a
         simulation (default: nothing bad happens).
         """
-        executor = self._make(spec, tape)
-        self._open.callback(self._remove, executor)
-        return executor
+        return self._open.enter_context(self.closing(spec, tape))
 
     @contextmanager
     def closing(self, spec: ClusterSpec | None = None, tape: Tape | None = None) -> Iterator[LabExecutor]:
         """The same for the length of a ``with`` block."""
-        executor = self._make(spec, tape)
+        spec = spec or ClusterSpec(members=self._nodes)
+        if self._time_scale is not None:
+            spec = replace(spec, time_scale=self._time_scale)
+        executor = executors.create(self.backend, spec, tape=tape, keep=self._keep)
         try:
             yield executor
         finally:
-            self._remove(executor)
+            executor.close()
+            if self._keep:
+                self.kept.append(str(getattr(executor, "where", lambda: executor)()))
+            elif left := [str(thing) for thing in getattr(executor, "leftovers", tuple)()]:
+                raise AssertionError(f"left behind on {self.backend}: {', '.join(left)}")
 
     def close(self) -> None:
         """Remove every cluster, each even if another can't be removed or the run is being interrupted."""
         self._open.close()
-
-    def _make(self, spec: ClusterSpec | None, tape: Tape | None) -> LabExecutor:
-        spec = spec or ClusterSpec(members=self._nodes)
-        if self._time_scale is not None:
-            spec = replace(spec, time_scale=self._time_scale)
-        return executors.create(self.backend, spec, tape=tape, keep=self._keep)
-
-    def _remove(self, executor: LabExecutor) -> None:
-        executor.close()
-        if self._keep:
-            where = getattr(executor, "where", None)
-            self.kept.append(str(where() if where else executor))
-            return
-        leftovers = getattr(executor, "leftovers", None)
-        left = [str(thing) for thing in leftovers()] if leftovers else []
-        if left:
-            raise AssertionError(f"left behind on {self.backend}: {', '.join(left)}")

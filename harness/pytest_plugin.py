@@ -64,46 +64,37 @@ LEFT_OUT = pytest.StashKey[str]()
 
 def pytest_addoption(parser: pytest.Parser) -> None:
     group = parser.getgroup("ovn", "ovnswap: clusters on which scenarios run")
-    names = ", ".join(BACKENDS)
-    group.addoption(
+    add, names = group.addoption, ", ".join(BACKENDS)
+    add(
         "--ovn-backend",
-        dest="ovn_backend",
         action="append",
         metavar="NAME",
         help=f"run scenarios on this backend ({names}); repeat it or separate by commas (default: sim)",
     )
-    group.addoption("--ovn-seed", dest="ovn_seed", type=int, metavar="N", help="seed for `ovn_seed` in every test")
-    group.addoption(
+    add("--ovn-seed", type=int, metavar="N", help="seed for `ovn_seed` in every test")
+    add(
         "--ovn-require-backend",
-        dest="ovn_require_backend",
         action="append",
         nargs="?",
         const=EVERY,
         metavar="NAME",
         help="a backend that can't run here is a failure, not a skip (without NAME: every backend asked for)",
     )
-    group.addoption(
-        "--ovn-keep", dest="ovn_keep", action="store_true", help="keep clusters and their files, and print where"
-    )
-    group.addoption(
-        "--ovn-report", dest="ovn_report", metavar="DIR", help="write a JSON file for each scenario into DIR"
-    )
-    group.addoption(
+    add("--ovn-keep", action="store_true", help="keep clusters and their files, and print where")
+    add("--ovn-report", metavar="DIR", help="write a JSON file for each scenario into DIR")
+    add(
         "--ovn-all",
-        dest="ovn_all",
         action="store_true",
         help="kind: run every scenario (hours), not only one for each procedure and fault",
     )
-    group.addoption(
+    add(
         "--ovn-time-scale",
-        dest="ovn_time_scale",
         type=float,
         metavar="X",
         help="real seconds for one cluster second (ovsdb only; default: what the scenario says)",
     )
-    group.addoption(
+    add(
         "--ovn-install",
-        dest="ovn_install",
         choices=("lab", "kube-ovn"),
         help="kind: how ovn-central gets into the cluster, by our own image around Debian's OVN, or by Kube-OVN's "
         "chart (needs helm and a network; default where both are)",
@@ -161,26 +152,19 @@ def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
     if "ovn_backend" not in metafunc.fixturenames:
         return
     wanted = metafunc.config.stash[OPTIONS].backends
-    allowed = _allowed_backends(metafunc.definition)
+    marker, where = metafunc.definition.get_closest_marker("ovn"), f"{metafunc.definition.nodeid}: marker ovn"
+    named = marker.kwargs.get("backends") if marker else None
+    try:
+        allowed = BACKENDS if named is None else backend_names([named] if isinstance(named, str) else named, where)
+    except pytest.UsageError as error:
+        raise pytest.Collector.CollectError(str(error)) from error
+    if not allowed:
+        raise pytest.Collector.CollectError(f"{where} names no backend")
     chosen: list[Any] = [name for name in wanted if name in allowed]
     if not chosen:
         reason = f"runs on {', '.join(allowed)} only: add --ovn-backend {allowed[0]}"
         chosen = [pytest.param(allowed[0], marks=pytest.mark.skip(reason=reason))]
     metafunc.parametrize("ovn_backend", chosen, indirect=True, ids=str)
-
-
-def _allowed_backends(definition: pytest.Item) -> tuple[str, ...]:
-    marker = definition.get_closest_marker("ovn")
-    backends = marker.kwargs.get("backends") if marker else None
-    if backends is None:
-        return BACKENDS
-    try:
-        names = backend_names([backends] if isinstance(backends, str) else backends, f"{definition.nodeid}: marker ovn")
-    except pytest.UsageError as error:
-        raise pytest.Collector.CollectError(str(error)) from error
-    if not names:
-        raise pytest.Collector.CollectError(f"{definition.nodeid}: marker ovn names no backend")
-    return names
 
 
 def pytest_itemcollected(item: pytest.Item) -> None:
@@ -424,16 +408,16 @@ def updated(before: Mapping[str, Any] | None, report: pytest.TestReport) -> dict
         outcome = "xfailed" if report.skipped else "xpassed"
     elif report.failed and report.when != "call":
         outcome = "error"
-    worse = before is None or before["outcome"] == "passed"
+    before = before or {"outcome": "passed", "reason": "", "seconds": 0.0}
     figures = {name.removeprefix("ovn."): value for name, value in properties.items() if name.startswith("ovn.")}
     return {
         "format": 1,
         "id": report.nodeid,
         "backend": properties.get("ovn.backend"),
         "seed": properties.get("ovn.seed"),
-        "outcome": outcome if worse else before["outcome"] if before else outcome,
-        "reason": _reason(report) or (before["reason"] if before else ""),
-        "seconds": round((before["seconds"] if before else 0.0) + report.duration, 3),
+        "outcome": outcome if before["outcome"] == "passed" else before["outcome"],
+        "reason": _reason(report) or before["reason"],
+        "seconds": round(before["seconds"] + report.duration, 3),
         "stalls": figures.pop("stalls", None),
         "figures": {name: value for name, value in figures.items() if name not in OWN_PROPERTIES},
     }

@@ -148,11 +148,8 @@ def assert_end(outcome: Outcome) -> None:
 
 def in_order(executor: LabExecutor, down: tuple[str, ...] = ()) -> None:
     """Wait until both databases are in order on every member (hosts in ``down`` excepted)."""
-
-    def settled() -> bool:
-        return not health.all_problems(executor.view(), ignore=down)
-
-    executor.wait(settled, FORMS_WITHIN, "both databases to be in order on every member")
+    reason = "both databases to be in order on every member"
+    executor.wait(lambda: not health.all_problems(executor.view(), ignore=down), FORMS_WITHIN, reason)
 
 
 ROLES = ("leads-nb", "leads-sb", "leads-both", "leads-neither", "first", "dead")
@@ -161,20 +158,12 @@ ROLES = ("leads-nb", "leads-sb", "leads-both", "leads-neither", "first", "dead")
 def target(executor: LabExecutor, role: str) -> str:
     """Arrange that some member has ``role``; returns its node's name."""
     first, *_, last = labelled(executor)
-    if role == "leads-nb":
-        move_away(executor, Database.SB, first)
-        return first
-    if role == "leads-sb":
-        move_away(executor, Database.NB, first)
-        return first
+    given_up = {"leads-nb": (Database.SB,), "leads-sb": (Database.NB,), "leads-both": (), "first": DATABASES}
     if role == "leads-both":
-        assert leader(executor, Database.NB) == leader(executor, Database.SB) == first, (
-            "the first node bootstrapped both"
-        )
-        return first
-    if role == "first":
-        move_away(executor, Database.NB, first)
-        move_away(executor, Database.SB, first)
+        assert all(leader(executor, database) == first for database in DATABASES), "the first node bootstrapped both"
+    if role in given_up:
+        for database in given_up[role]:
+            move_away(executor, database, first)
         return first
     leading = {leader(executor, database) for database in DATABASES}
     idle = last if last not in leading else next(name for name in labelled(executor) if name not in leading)

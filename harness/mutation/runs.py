@@ -108,8 +108,7 @@ def _tried(where: Where, mutation: str) -> Iterator[Tried]:
     left = [(ground, cases(ground, same)) for ground, same in places if same]
     for ground, each in left:
         yield from ((ground, case) for case in islice(each, SOON if ground is where[0] else FEW))
-    for ground, each in left:
-        yield from ((ground, case) for case in each)
+    yield from ((ground, case) for ground, each in left for case in each)
 
 
 def sampled(runs: list[Tried], some: int) -> list[Tried]:

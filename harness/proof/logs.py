@@ -6,8 +6,6 @@ servers. Numbers are given in order of first use, so the same search gives the s
 
 from __future__ import annotations
 
-from itertools import permutations
-
 NOTHING, WRITE, CHANGE = range(3)
 """What an entry holds: nothing (what a leader begins its term with), a client's write, a configuration."""
 
@@ -40,14 +38,10 @@ class Logs:
     def append(self, log: int, term: int, kind: int, members: int = 0) -> int:
         """``log`` with one entry more; ``members`` is the configuration of a :data:`CHANGE`."""
         key = log, term, kind, members
-        number = self._known.get(key)
-        if number is None:
-            number = self._known[key] = len(self.path)
-            self._add(log, term, kind, members)
-        return number
-
-    def _add(self, parent: int, term: int, kind: int, members: int) -> None:
-        first = parent < 0
+        if key in self._known:
+            return self._known[key]
+        self._known[key] = len(self.path)
+        parent, first = log, log < 0
         number, changed = len(self.path), kind == CHANGE
         force = members if changed else self.configurations[parent][-1]
         self._entry.append((term, kind, members))
@@ -63,6 +57,7 @@ class Logs:
             look = before, term, kind, members.bit_count(), members >> server & 1
             looks.append(self._looks.setdefault(look, len(self._looks)))
         self.seen_by.append(tuple(looks))
+        return number
 
     def common(self, a: int, b: int) -> int:
         """How many entries ``a`` and ``b`` have in common from the beginning, the snapshot included."""
@@ -99,14 +94,6 @@ class Renaming:
         if renamed is None:
             term, kind, members = self._logs.entry(number)
             path = self._logs.path[number]
-            if len(path) == 1:
-                renamed = self._logs.root(self.mask[members])
-            else:
-                renamed = self._logs.append(self.log(path[-2]), term, kind, self.mask[members])
-            self._renamed[number] = renamed
+            before = self.log(path[-2]) if len(path) > 1 else -1
+            renamed = self._renamed[number] = self._logs.append(before, term, kind, self.mask[members])
         return renamed
-
-
-def all_renamings(logs: Logs) -> dict[tuple[int, ...], Renaming]:
-    """Every renaming by its order."""
-    return {order: Renaming(logs, order) for order in permutations(range(logs.servers))}

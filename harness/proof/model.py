@@ -17,10 +17,10 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 from enum import StrEnum
-from itertools import combinations, permutations, product
+from itertools import combinations, groupby, permutations, product
 from typing import NamedTuple, TypeAlias
 
-from harness.proof.logs import CHANGE, NOTHING, WRITE, Logs, all_renamings
+from harness.proof.logs import CHANGE, NOTHING, WRITE, Logs, Renaming
 
 
 class Property(StrEnum):
@@ -141,7 +141,7 @@ class Model:
         self.servers = range(bounds.servers)
         self.logs = Logs(bounds.servers)
         self._rivals = Property.ONE_LEADER in judged
-        self._renamings = all_renamings(self.logs)
+        self._renamings = {order: Renaming(self.logs, order) for order in permutations(self.servers)}
 
     def first(self) -> State:
         """A cluster in order: every member has the same log; spares have it too, and nobody counts them."""
@@ -340,12 +340,7 @@ class Model:
             for s in self.servers
         ]
         order = sorted(self.servers, key=looks.__getitem__)
-        groups: list[list[int]] = []
-        for server in order:
-            if groups and looks[groups[-1][0]] == looks[server]:
-                groups[-1].append(server)
-            else:
-                groups.append([server])
+        groups = [list(group) for _, group in groupby(order, looks.__getitem__)]
         if len(groups) == len(order):
             return self._renamed(state, tuple(order))
         # Servers with the same log, which all others see alike, can be exchanged.
