@@ -122,7 +122,12 @@ _ENDS = ("|", "||", "&&", ";", ">", ">>", "2>&1")
 
 def asked(section: Section) -> Asked:
     """What the section's command says about its output. Only the part before a pipe counts: filters follow it."""
-    words = _words(section.command)
+    try:
+        words = shlex.split(section.command)
+    except ValueError:  # a quote that is not closed
+        words = section.command.split()
+    ends = [n for n, word in enumerate(words) if word in _ENDS or word.endswith(";")]
+    words = [word.rstrip(";") for word in words[: ends[0] + words[ends[0]].endswith(";")]] if ends else words
     while words and ("=" in words[0].partition("/")[0] or words[0] in ("sudo", "time", "watch", "nohup", "command")):
         words = words[1:]
         while words and words[0].startswith("-"):
@@ -150,12 +155,3 @@ def asked(section: Section) -> Asked:
         host, plain_words = plain_words[0].rpartition("@")[2], plain_words[1:]
     said = tuple(inside or plain_words)
     return Asked(program, said, namespace, pod[0] if pod is not None else "", host, database)
-
-
-def _words(command: str) -> list[str]:
-    try:
-        words = shlex.split(command)
-    except ValueError:  # a quote that is not closed
-        words = command.split()
-    ends = [n for n, word in enumerate(words) if word in _ENDS or word.endswith(";")]
-    return [word.rstrip(";") for word in words[: ends[0] + words[ends[0]].endswith(";")]] if ends else words

@@ -13,7 +13,7 @@ from harness.cluster.addresses import split_list
 from harness.cluster.database_copy import places
 from harness.cluster.preflight import REFUSED, Check
 from harness.diagnosis import kubectl, lists
-from harness.diagnosis.conditions import partly_told
+from harness.diagnosis.conditions import between
 from harness.errors import OvnswapError
 from harness.procedures.no_copy import LOOKS
 from harness.procedures.plan import Plan
@@ -134,7 +134,7 @@ class WaysOut:
                 if self.grants(steered := Wanted("guarded", "add", name)):
                     return replace(check, todo=f"give it its place again: ovnswap plan {steered.typed}", commands=())
             return replace(check, todo=f"{SET_LISTS}{self._meant(check)}", commands=typed)
-        if asked := partly_told.partly_told.found(self._view):  # no plan is granted on a part of the texts
+        if asked := between.partly_told.found(self._view):  # no plan is granted on a part of the texts
             return replace(check, todo=asked[0].todo, commands=asked[0].commands)
         if check.todo:
             return check

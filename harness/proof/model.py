@@ -155,7 +155,12 @@ class Model:
         if leader >= 0 and not down >> leader & 1:
             self._lead(state, leader, found)
         if leader >= 0 and self.rules.answers_early:
-            self._lose_power(state, leader, found)
+            # A server that was handed entries in this term loses its power, and the last of these entries.
+            logs, term = self.logs, self.logs.terms[state[FIRST_LOG + leader]][-1]
+            for server in self.servers:
+                path = logs.path[state[FIRST_LOG + server]]
+                if server != leader and logs.terms[path[-1]][-1] == term and not state[DOWN] >> server & 1:
+                    found.append(Next(Move(Kind.LOSE, server), with_log(state, server, path[-2])))
         self._elections(state, found)
         if leader >= 0 and self._rivals:
             self._second_leaders(state, leader, found)
@@ -311,14 +316,6 @@ class Model:
         for members in self.logs.configurations[log]:
             joiners &= ~members
         return joiners
-
-    def _lose_power(self, state: State, leader: int, found: list[Next]) -> None:
-        """A server that was handed entries in this term loses its power, and the last of these entries."""
-        logs, term = self.logs, self.logs.terms[state[FIRST_LOG + leader]][-1]
-        for server in self.servers:
-            path = logs.path[state[FIRST_LOG + server]]
-            if server != leader and logs.terms[path[-1]][-1] == term and not state[DOWN] >> server & 1:
-                found.append(Next(Move(Kind.LOSE, server), with_log(state, server, path[-2])))
 
     # -- names ----------------------------------------------------------------------------------------------------
 

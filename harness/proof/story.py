@@ -69,7 +69,8 @@ def told(model: Model, steps: list[Next]) -> tuple[Action, ...]:
     actions: list[Action] = []
     for position, step in enumerate(steps):
         if step.move.kind is Kind.RIVAL:
-            first, second = _apart(steps[election].move, step.move)
+            pairs = product(_majorities(steps[election].move), _majorities(step.move))
+            first, second = next((a, b) for a, b in pairs if not any(server in b for server in a))
             actions[election] = _election(steps[election].move, first)
             actions.append(_election(step.move, second))
         elif step.move.kind is Kind.ELECT:
@@ -90,11 +91,6 @@ def _majorities(move: Move) -> Iterator[tuple[int, ...]]:
     others = [server for server in bits(move.mask) if server != move.server]
     for chosen in combinations(others, majority(move.members) - 1):
         yield move.server, *chosen
-
-
-def _apart(first: Move, second: Move) -> tuple[tuple[int, ...], tuple[int, ...]]:
-    pairs = product(_majorities(first), _majorities(second))
-    return next((a, b) for a, b in pairs if not any(server in b for server in a))
 
 
 def _action(model: Model, state: State, step: Next) -> Action:

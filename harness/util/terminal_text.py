@@ -79,7 +79,7 @@ def _is_clean(text: str) -> bool:
 
 
 def _line(line: str) -> str:
-    """One line that has something in it that was not shown as it is."""
+    """A line as the terminal showed it: without control codes, overwritten text replaced."""
     if "&" in line:
         line = _ENTITY.sub(lambda found: html.unescape(found[0]), line)
     if not line.isascii():

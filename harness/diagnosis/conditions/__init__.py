@@ -3,15 +3,12 @@
 from harness.diagnosis.base import Condition
 from harness.diagnosis.conditions import (
     between,
-    dropped,
     installation,
-    kubelet,
     majority,
     nodes,
     of_plans,
     outside,
     ovs_release,
-    partly_told,
     storage,
     tls,
 )
@@ -21,11 +18,11 @@ CATALOGUE: tuple[Condition, ...] = (
     *(majority.majority_away, majority.no_answer, majority.leader_not_asked, majority.leader_alone),
     *(majority.two_leaders, installation.standalone_database, installation.unsupported_mode),
     *(storage.replaced_file, storage.inconsistent_data, storage.disk_full, storage.damaged_file),
-    *(dropped.dropped_database, outside.one_database_only, outside.pending_addition),
+    *(outside.dropped_database, outside.one_database_only, outside.pending_addition),
     *(tls.tls_off, tls.tls_rotation, tls.tls_switched, majority.no_leader, of_plans.ghost),
-    *(nodes.address_changed, nodes.node_object_gone, nodes.dead_and_drained, kubelet.node_silent, kubelet.no_pod),
+    *(nodes.address_changed, nodes.node_object_gone, nodes.dead_and_drained, nodes.node_silent, nodes.no_pod),
     *(outside.kicked_server, outside.starts_anew, of_plans.silent_member, nodes.not_in_node_ips),
     *(majority.no_connection, majority.no_northd, of_plans.HALFWAY, nodes.label, nodes.closed_node),
-    *(of_plans.PODS, of_plans.rollout, partly_told.partly_told, between.not_understood, of_plans.DRIFT),
+    *(of_plans.PODS, of_plans.rollout, between.partly_told, between.not_understood, of_plans.DRIFT),
     *(storage.storage_not_asked, storage.stale_files, of_plans.release, ovs_release.ovs_release),
 )

@@ -1,13 +1,17 @@
-"""What stands in the texts between the looks at a cluster: the looks are old, or do not tell everything."""
+"""What is wrong with the texts about a cluster: their looks are old, or do not tell everything."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator
 
-from harness.cluster import DATABASES, ClusterView, Remark
+from harness.cluster import DATABASES, ClusterView, Remark, health
 from harness.cluster.preflight import Check
 from harness.diagnosis.base import Files, Seen, condition
 from harness.diagnosis.kubectl import namespaced
+from harness.diagnosis.leaderless import is_untold
+from harness.diagnosis.servers import pods_are_listed
+from harness.steps.lines import every_status
+from harness.util.shell import word
 
 MOST = 10
 """Lines that a finding names as its evidence."""
@@ -53,4 +57,24 @@ def not_understood(view: ClusterView, files: Files) -> Iterator[Check]:
             "it may tell of a fault, or of a change",
             "see what it means for the databases; take it out of the text if it means nothing",
             evidence=tuple(_quoted(one) for one in told[:MOST]),
+        )
+
+
+@condition("partly-told", general=True)
+def partly_told(view: ClusterView, files: Files) -> Iterator[Check]:
+    """A text has a status or the pods alone, and lacks the rest: one finding for all that is missing."""
+    told = [f"{database} status of {node}" for database in DATABASES for node, _ in view.statuses(database)]
+    told += ["the pods"] * pods_are_listed(view)
+    missing = {str(db): every_status(db, view.namespace) for db in DATABASES if is_untold(view, db)}
+    if not pods_are_listed(view):
+        missing["the pods"] = f"kubectl get pod -n {word(view.namespace)} -o wide | grep central"
+    fine = [str(db) for db in DATABASES if any(view.statuses(db)) and not health.problems(view, db)]
+    known = f"{' and '.join(fine)} {'are' if len(fine) > 1 else 'is'} in order; " if fine else ""
+    if told and missing:
+        yield Seen(
+            f"{known}nothing is known of {' and '.join(missing)}",
+            "nb and sb have leaders, members and troubles of their own, and a plan is about nodes",
+            "add what this prints" if len(missing) == 1 else "add what these print",
+            tuple(missing.values()),
+            (f"there is only: {', '.join(told)}",),
         )

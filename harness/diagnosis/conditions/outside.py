@@ -8,10 +8,11 @@ from harness.cluster import DATABASES, ClusterView, Database, DatabaseCopy, Memb
 from harness.cluster.addresses import host_of
 from harness.cluster.database_copy import ID_DIGITS, LAST_COPY, ahead, all_copies, how_far, keeping
 from harness.cluster.preflight import Check
+from harness.cluster.raft_status import has_no_cluster
 from harness.diagnosis import kubectl, outsiders
 from harness.diagnosis.base import Files, Seen, condition
 from harness.diagnosis.outsiders import is_cut_off, is_stuck, joiners, let_in, reason
-from harness.diagnosis.servers import host_told_by, pods_are_listed
+from harness.diagnosis.servers import configured, host_told_by, pods_are_listed
 from harness.steps.lines import every_status
 from harness.util.shell import word
 
@@ -237,3 +238,20 @@ def starts_anew(view: ClusterView, files: Files) -> Iterator[Check]:
             (host_told_by(view, report),),
             (report.database.value,),
         )
+
+
+@condition("dropped-database", explains=("ALIVE", "PODS"))
+def dropped_database(view: ClusterView, files: Files) -> Iterator[Check]:
+    """A finding for each member whose own server knows nothing of the cluster, while another one leads it."""
+    for database in DATABASES:
+        for server in configured(view, database) if view.leader(database) is not None else ():
+            report = server.report
+            if report is None or report.status is not None or not has_no_cluster(report.error):
+                continue
+            yield Seen(
+                f"{server.name} is a member of {database}, and its server there knows of no cluster",
+                "it was kicked, or has dropped its database: waiting does not bring it back",
+                evidence=(f"{database} server on {server.name}: {report.error}",),
+                hosts=(server.host,),
+                databases=(database.value,),
+            )
