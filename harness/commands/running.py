@@ -6,7 +6,6 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from harness.cluster.client_history import History
 from harness.cluster.run_record import utc_now
 from harness.commands.control import RunControl
 from harness.errors import Interrupted, OvnswapError
@@ -14,7 +13,7 @@ from harness.executor import Capability, LabExecutor
 from harness.procedures.plan import Plan
 from harness.report.judging import judge, settle
 from harness.report.live import Reporter
-from harness.report.outcome import EndLooks, Outcome
+from harness.report.outcome import Outcome
 from harness.runner import Pace, Progress
 from harness.runner.evidence import Evidence
 from harness.runner.journal import FileJournal
@@ -62,10 +61,7 @@ def run(lab: Target, plan: Plan, journal: FileJournal, reporter: Reporter, pace:
             lab.lock.step = f"{progress.number}/{progress.total} {progress.step.title}"
         reporter(progress)
 
-    error: OvnswapError | None = None
-    history: History | None = None
-    end: EndLooks | None = None
-    seconds = 0.0
+    error, history, end, seconds = None, None, None, 0.0
     with reporter:
         try:
             if client is not None:
@@ -80,8 +76,7 @@ def run(lab: Target, plan: Plan, journal: FileJournal, reporter: Reporter, pace:
         except OvnswapError as failed:  # the client could not begin, or the last look failed
             error = failed
         finally:
-            if client is not None:
-                history = client.stop()
+            history = client.stop() if client is not None else None
         is_lab = Capability.FAULTS in lab.executor.capabilities
         judged = history is not None and not isinstance(error, Interrupted) if is_lab else error is None
         if judged:

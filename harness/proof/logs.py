@@ -6,6 +6,8 @@ servers. Numbers are given in order of first use, so the same search gives the s
 
 from __future__ import annotations
 
+from itertools import permutations
+
 NOTHING, WRITE, CHANGE = range(3)
 """What an entry holds: nothing (what a leader begins its term with), a client's write, a configuration."""
 
@@ -97,3 +99,8 @@ class Renaming:
             before = self.log(path[-2]) if len(path) > 1 else -1
             renamed = self._renamed[number] = self._logs.append(before, term, kind, self.mask[members])
         return renamed
+
+
+def all_renamings(logs: Logs) -> dict[tuple[int, ...], Renaming]:
+    """Every renaming by its order."""
+    return {order: Renaming(logs, order) for order in permutations(range(logs.servers))}

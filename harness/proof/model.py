@@ -20,7 +20,7 @@ from enum import StrEnum
 from itertools import combinations, groupby, permutations, product
 from typing import NamedTuple, TypeAlias
 
-from harness.proof.logs import CHANGE, NOTHING, WRITE, Logs, Renaming
+from harness.proof.logs import CHANGE, NOTHING, WRITE, Logs, all_renamings
 
 
 class Property(StrEnum):
@@ -141,7 +141,7 @@ class Model:
         self.servers = range(bounds.servers)
         self.logs = Logs(bounds.servers)
         self._rivals = Property.ONE_LEADER in judged
-        self._renamings = {order: Renaming(self.logs, order) for order in permutations(self.servers)}
+        self._renamings = all_renamings(self.logs)
 
     def first(self) -> State:
         """A cluster in order: every member has the same log; spares have it too, and nobody counts them."""
