@@ -31,6 +31,7 @@ def _parser() -> Parser:
     return Parser(Language(tree_sitter_bash.language()))
 
 
+@lru_cache(maxsize=256)  # a wait runs the same lines again and again
 def parse(text: str) -> Tree:
     """``text`` as a tree. :func:`shown` and :func:`source` give its parts as they were written."""
     text = re.sub(r"(?m)^<<(?=-? ?['\"]?\w)", ": <<", text)  # a here-document as a long comment
