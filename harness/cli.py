@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import gc
 import importlib
 import re
 import shlex
@@ -234,6 +235,7 @@ def cli() -> None:
 
 def main() -> NoReturn:
     """The entry point of the ``ovnswap`` command."""
+    gc.set_threshold(30_000)  # with Python's 700, garbage collection takes a tenth of a command's start
     cli.main()
 
 
