@@ -25,7 +25,7 @@ import harness.pytest_plugin
 from harness.cluster.spec import ClusterSpec
 
 pytest_plugins = ("ci.sampling",)
-gc.set_threshold(30_000)  # with Python's 700, garbage collection takes a third of the time in which tests are collected
+gc.set_threshold(100_000)  # with Python's 700, garbage collection takes a third of the time to collect the tests
 
 EVERYTHING = os.environ.get("OVN_SAMPLE") == "all"
 """Whether all tests run, without samples, as in ``make nightly``."""
@@ -47,6 +47,14 @@ def pytest_addoption(pluginmanager: pytest.PytestPluginManager) -> None:
     point."""
     if not pluginmanager.is_registered(harness.pytest_plugin):
         pluginmanager.register(harness.pytest_plugin, "ovnswap")
+
+
+@pytest.hookimpl(tryfirst=True)
+def pytest_runtest_logstart() -> None:
+    """Between two tests: remove the garbage of the last one, and keep what is left out of all later collections. To go
+    through the modules and ten thousand tests again and again takes a tenth of a run."""
+    gc.collect()
+    gc.freeze()
 
 
 # -- the backend kind: one cluster for the whole run, from pytest-kind ------------------------------------------------

@@ -55,9 +55,14 @@ def dotted(node: ast.AST) -> str:
     return node.id if isinstance(node, ast.Name) else ""
 
 
+@cache
+def nodes(tree: ast.Module) -> tuple[ast.AST, ...]:
+    return tuple(ast.walk(tree))
+
+
 def imports(module: str, tree: ast.Module) -> Iterator[tuple[int, str]]:
     """(line, absolute name) of everything imported, inside functions and for type checkers too."""
-    for node in ast.walk(tree):
+    for node in nodes(tree):
         if isinstance(node, ast.Import):
             yield from ((node.lineno, alias.name) for alias in node.names)
         elif isinstance(node, ast.ImportFrom):
@@ -69,7 +74,7 @@ def imports(module: str, tree: ast.Module) -> Iterator[tuple[int, str]]:
 
 
 def calls(tree: ast.Module) -> Iterator[tuple[int, str]]:
-    return ((node.lineno, dotted(node.func)) for node in ast.walk(tree) if isinstance(node, ast.Call))
+    return ((node.lineno, dotted(node.func)) for node in nodes(tree) if isinstance(node, ast.Call))
 
 
 # -- who may know whom ------------------------------------------------------------------------------------------------
@@ -114,7 +119,7 @@ def nothing_below_prints(module: str, tree: ast.Module) -> Iterator[tuple[int, s
     if within(module, MAY_PRINT):
         return
     yield from ((line, "prints") for line, name in calls(tree) if name in ("print", "pprint", "pprint.pprint"))
-    for node in ast.walk(tree):
+    for node in nodes(tree):
         if isinstance(node, ast.Attribute) and dotted(node) in ("sys.stdout", "sys.stderr"):
             yield node.lineno, f"uses {dotted(node)}"
 
@@ -152,7 +157,7 @@ def fakes_keep_order(module: str, tree: ast.Module) -> Iterator[tuple[int, str]]
     if not within(module, FAKES):
         return
     known = set_names(tree)
-    for node in ast.walk(tree):
+    for node in nodes(tree):
         yield from ((expr.lineno, f"walks over {ast.unparse(expr)}") for expr in walked(node) if is_set(expr, known))
 
 
@@ -173,7 +178,7 @@ def walked(node: ast.AST) -> list[ast.expr]:
 def set_names(tree: ast.Module) -> frozenset[str]:
     """Names and attributes that hold sets, as far as one module tells."""
     names: list[str] = []
-    for node in ast.walk(tree):
+    for node in nodes(tree):
         if isinstance(node, ast.AnnAssign | ast.arg) and node.annotation is not None:
             kind = ast.unparse(node.annotation).partition("[")[0]
             if kind in ("set", "frozenset", "AbstractSet", "Set"):
@@ -200,7 +205,7 @@ def functions_fit_a_screen(module: str, tree: ast.Module) -> Iterator[tuple[int,
     """At most 60 lines in a function, its docstring not counted."""
     if within(module, ("scenarios",)):
         return
-    for node in ast.walk(tree):
+    for node in nodes(tree):
         if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef):
             length = lines_of(node) - (lines_of(node.body[0]) if ast.get_docstring(node) else 0)
             if length > LONGEST_FUNCTION:

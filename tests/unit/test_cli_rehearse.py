@@ -104,7 +104,10 @@ def test_a_run_that_is_not_the_same_again_fails_the_rehearsal(monkeypatch: pytes
     ("options", "kind", "faults"),
     [((), "single faults", 1), (("--pairs", "covering"), "covering pairs", 2), (("--pairs", "all"), "all pairs", 2)],
 )
-def test_each_plan_is_tried_under_several_schedules(options: tuple[str, ...], kind: str, faults: int) -> None:
+def test_each_plan_is_tried_under_several_schedules(
+    options: tuple[str, ...], kind: str, faults: int, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("harness.search.rehearse.STORIES", 0)  # a pair may do harm; to shrink it takes 40 long runs
     chosen = ("--faults", "crash,lost-answer", "--runs", "2", "--jobs", "1", "-o", "json")
     results = [ovnswap(*REMOVE, *chosen, *options, "--schedules", many) for many in ("1", "3")]
     one, three = (json.loads(result.stdout) for result in results)
