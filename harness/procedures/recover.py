@@ -147,7 +147,9 @@ def _from_file(view: ClusterView, name: str, copies: tuple[DatabaseCopy, ...], a
     if was_replaced(found, copies):
         if not _is_stopped(view):
             return None
-        found = next(one for one in here if one.database is database and not one.is_kept)
+        if (found := next((one for one in here if one.database is database and not one.is_kept), None)) is None:
+            seen = f"{name} is older than a recovery that was begun on another node"
+            raise BadInput(seen, todo="finish that one: ovnswap plan recover")
     else:  # the servers to be set aside are today's, and not those that the file knows
         found = replace(found, members=tuple(("", host) for host in lookup.node_ips(view)))
     if not _is_stopped(view) and any(view.leader(db) is None for db in DATABASES if db is not database):
