@@ -23,32 +23,43 @@ FAULTS = "crash,partition,lost-answer,operator-dies"
 """A sample: harmless ones, of machines, networks and operators."""
 TURN = 0.5
 MEASURED = """
-import dataclasses, os, sys
+import dataclasses, itertools, os, sys
 from harness.__main__ import main
-from harness.search import rehearse
+from harness.search import rehearse, worker_pool
 
-every, sample, tries = sys.argv.pop(1) == "True", int(sys.argv.pop(1)), rehearse._try
+every, sample, once = sys.argv.pop(1) == "True", int(sys.argv.pop(1)), []
+tries, compared, cpu = rehearse._try, rehearse._compared, lambda: sum(os.times()[:4])
+if sample:
+    worker_pool.count = lambda: itertools.count(9)  # groups of full size, as nearly all runs have
+
+def controlled(*arguments):
+    before, judged = cpu(), compared(*arguments)
+    once.append(cpu() - before)
+    return judged
 
 def measured(asked, cases, tally, *rest):
     runs = cases.total if every else cases.cells
-    each, made, before = list(cases.each), min(sample or runs, runs), sum(os.times()[:4])
+    each, made = list(cases.each), min(sample or runs, runs)
     some = [each[(2 * n + 1) * runs // (2 * made)] for n in range(made)]
+    once.append(cpu())
     tries(asked, dataclasses.replace(cases, each=some, total=made), tally, *rest)
-    print(before + (sum(os.times()[:4]) - before) * runs / made, runs, tally.bad, flush=True)
+    harmful = [one.shortest.case.hits[0] for one in tally.failing]
+    print(sum(once) + (cpu() - sum(once)) * runs / made, runs, *harmful, flush=True)
     os._exit(0)
 
-rehearse._try = measured
+rehearse._try, rehearse._compared = measured, controlled
 main()
 """
-"""The command ``rehearse`` until its runs and their control runs are made. Prints CPU seconds, runs, and bad runs."""
+"""The command ``rehearse`` until its runs are made. Prints CPU seconds, runs, and faults that do harm. The start and
+the control runs, which are remembered, count once for a sample, too."""
 
 
-def in_turns(roots: tuple[Path, Path], words: list[str]) -> Iterator[tuple[float, int, int]]:
+def in_turns(roots: tuple[Path, Path], words: list[str]) -> Iterator[tuple[float, int, list[str]]]:
     """What :data:`MEASURED` prints in each checkout."""
     command = [sys.executable, "-c", MEASURED, *words, "--jobs", "1"]
     env = {**os.environ, "OVNSWAP_COMPILED": "0"}
     pipes = {"stdout": subprocess.PIPE, "stderr": subprocess.DEVNULL}
-    runs = [subprocess.Popen(command, cwd=root, env=env, process_group=0, **pipes) for root in roots]
+    runs = [subprocess.Popen(command, cwd=root, env=env, text=True, process_group=0, **pipes) for root in roots]
     try:
         while going := [run for run in runs if run.poll() is None]:
             for run in going:
@@ -60,8 +71,8 @@ def in_turns(roots: tuple[Path, Path], words: list[str]) -> Iterator[tuple[float
             if run.poll() is None:
                 os.killpg(run.pid, signal.SIGKILL)
     for root, run in zip(roots, runs, strict=True):
-        seconds, made, bad = run.stdout.read().split() or sys.exit(f"no answer from {root}")
-        yield float(seconds), int(made), int(bad)
+        seconds, made, *bad = run.stdout.read().split() or sys.exit(f"no answer from {root}")
+        yield float(seconds), int(made), bad
 
 
 def main() -> None:
@@ -83,7 +94,7 @@ def main() -> None:
             print(
                 f"{verb}, {given.members} members: {runs} runs in {here:.1f} s, there {theirs} in {there:.1f} s:",
                 f"{here / there:.2f} of the time, {runs / here / (theirs / there):.2f} times the runs for a second;",
-                f"{bad} do harm here",
+                f"harm here: {' '.join(bad) or 'none'}",
                 flush=True,
             )
 
