@@ -97,7 +97,7 @@ def rivals(view: ClusterView, database: Database) -> list[tuple[str, MemberStatu
     pair = view.leader(database)
     if pair is None or not pair[1].own_term_committed or view.leader_is_derived(database):
         return []
-    others = (one for one in view.leaders(database) if one is not pair)
+    others = (one for one in view.leaders(database) if one[0] != pair[0])  # compiled, equal tuples are not one object
     return [one for one in others if (one[1].cluster_id, one[1].term) == (pair[1].cluster_id, pair[1].term)]
 
 
