@@ -106,6 +106,8 @@ class Ran:
     """What the changes of a run without a fault did, each with the change's number."""
     way: str = PLAYED
     """How it was run; for the sandbox, also why."""
+    told: tuple[tuple[float, str], ...] = ()
+    """What containers did by themselves, such as a leader checker that deletes a database."""
 
     @property
     def faults(self) -> tuple[str, ...]:
@@ -155,7 +157,7 @@ class Ran:
     def story(self) -> tuple[tuple[float, str], ...]:
         """What it changed and what the cluster did, each with its time."""
         words = {said(one): one.at for one in reversed(self.changes)}  # one command may delete several pods
-        told = [(at, text) for text, at in words.items()]
+        told = [*((at, text) for text, at in words.items()), *self.told]
         told += [(mark.at, mark.words) for mark in self.judged.recording.marks if mark.kind is Kind.FAULT]
         for database, margins in self.judged.recording.margins.items():
             for before, one in pairwise(margins):
@@ -367,6 +369,7 @@ class _Watched:
         return Ran(
             *(code, output, changes, judged, bool(hits), code is None and self._stopped(), first, leaderless),
             *(tuple(refused), misled, tuple(calls.values()), calls.get(asked.call), tuple(self._effects.made)),
+            told=self._cluster.told(),
         )
 
 

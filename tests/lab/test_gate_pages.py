@@ -34,6 +34,12 @@ def test_a_right_page_is_played_with_a_fault_and_its_steps_go_on():
     assert {stage["name"]: stage["tried"] for stage in found["stages"]}.items() >= {"faults": 2, "pairs": 1}.items()
 
 
+def test_the_story_of_a_play_tells_why_a_release_loses_the_majority():
+    """Kube-OVN v1.15.9 does not bear a kick before NODE_IPS is changed."""
+    told = ovnswap("rehearse", str(PAGES / "replace.zh.md"), "--as-is", "--calm", "--kube-ovn", "v1.15.9").stdout
+    assert "the leader checker ends its pod: nb: 2 servers, 3 in NODE_IPS" in told
+
+
 def test_a_play_shows_what_comes_behind_a_line_at_which_the_steps_end():
     """The page kicks in sb by the id of nb, and its reader types on."""
     (story,) = gated(PAGES / "shrink.zh.md")["stories"]
