@@ -2,39 +2,39 @@
 
 from __future__ import annotations
 
-import hashlib
 import os
 import re
 import time
-from collections.abc import Callable, Iterable, Sequence
-from contextlib import nullcontext
+from collections.abc import Callable, Sequence
 from dataclasses import asdict, dataclass, replace
-from math import ceil
+from math import inf
 from pathlib import Path
+
+import click
 
 from harness import runbook
 from harness.cluster.spec import ClusterSpec
 from harness.commands.output import say
-from harness.commands.programs import VERDICTS, is_program
-from harness.commands.run_findings import Again, book_of, cause, findings, never_ends
+from harness.commands.programs import ARGUMENTS, VERDICTS, is_program
+from harness.commands.run_findings import Again, book_of, cause, findings
+from harness.commands.runbooks import lab_for
 from harness.console.requests import Asked
 from harness.errors import BadInput, ExitCode
-from harness.gate.cluster_matrix import ClusterVariant
-from harness.gate.gate import Settings
 from harness.gate.subject import Subject
-from harness.gate.verdict import LONGEST_STALL, GateResult, Refused, StageResult, fails, figures, ways
-from harness.lab_api.program import Program, hides_nodes, home_of, named_nodes
+from harness.gate.verdict import Refused
+from harness.lab_api.program import hides_nodes, home_of, named_nodes
 from harness.lab_api.scripts import PLAYED, Ran, run
 from harness.lint import CAUSES, LINES, WARNING, Finding
 from harness.lint.rules import FAILS, UNTRIED
 from harness.procedures.wanted import Wanted
 from harness.rehearsal import fault_catalogue
 from harness.rehearsal.case import Case, PlannedFault, Position
-from harness.rehearsal.single_run import RunSummary
-from harness.rehearsal.verdict import Verdict
 from harness.report.data import dump
 from harness.report.rehearsal import story_lines, summary_data
-from harness.runbook import Runbook
+from harness.runbook import Runbook, WrittenFor
+from harness.runbook.listener import branches
+from harness.runbook.player import READS as READS  # noqa: PLC0414
+from harness.runbook.source_file import command_of, decode
 from harness.search.fault_plans import in_rounds
 from harness.search.receipt import FIRST_ROUND, SPOKEN, extent_of
 from harness.search.rehearse import Words
@@ -55,11 +55,10 @@ NO_PROGRAM = re.compile(
     r"|Error: open |: line \d+: .*: No such file or directory).*"
 )
 NOT_INSTALLED = re.compile(r"(?m)^/script/.*: command not found$")
-MISSING = re.compile(rf"{NO_PROGRAM.pattern}|.*(\(NotFound\)|the path \".*\" does not exist).*")
+NO_MANIFEST = re.compile(r'.*the path ".*" does not exist.*')
+MISSING = re.compile(rf"{NO_PROGRAM.pattern}|.*\(NotFound\).*")
 """Printed by a script that needs something which a lab does not have. Without a program harm says nothing."""
 DOCS = "docs/runbooks.md"
-CALM = 5
-"""Clusters on which a program is run for the gate without a fault: all but the first with drawn delays."""
 RUNS = 12
 """Runs with a fault, unless an option says otherwise: each costs seconds."""
 
@@ -70,18 +69,41 @@ SCRIPT = Wanted("script", "run", "")
 @dataclass(frozen=True, slots=True)
 class Script:
     """What is run, with its ``arguments``. ``data``: the part of a page that is typed; ``way``: the only one that is
-    allowed."""
+    allowed. ``home``: the cluster that it is written for, if a case may name another one, and its node there."""
 
     path: Path
     arguments: Sequence[str] = ()
     data: bytes = b""
     way: str = ""
+    home: WrittenFor | None = None
+
+    @classmethod
+    def of_procedure(cls, path: Path, data: bytes, verb: str) -> Script:
+        """The procedure ``verb`` of a file, or its first one, to be played for the node that a case names.
+
+        Raises :class:`BadInput` if there is none.
+        """
+        written = runbook.written_for(data, str(path), verb)
+        home = next((one for one in written if verb in ("", one.verb)), None)
+        if home is None:
+            raise BadInput(f"{path} has no procedure to {verb or 'change'} a node", todo="leave --verb and --node out")
+        if command_of(path, text := decode(data, str(path)))[:1] in (["bash"], ["sh"]):
+            known = branches(text)
+            return cls(path, dict(known).get(home.line, known[0][1]), text.encode(), PLAYED, home)
+        return cls(
+            path, (), runbook.only(text.encode(), str(path), home.verb) if written[1:] else text.encode(), PLAYED, home
+        )
 
     def run(self, case: Case, stopped: Callable[[], bool] = is_cancelled, last: int = 0) -> Ran:
         """See :func:`harness.lab_api.scripts.run`."""
+        data, spec, node = self.data, case.spec, case.wanted.node
+        if self.home is not None:
+            text, spec = self.home.moved(data.decode(), spec, node)
+            data = text.encode()
         return run(
-            *(self.path, case.spec, case.hits, case.seed, stopped),
-            arguments=self.arguments, moved=case.moved, data=self.data, last=last, way=self.way,
+            *(self.path, spec, case.hits, case.seed, stopped),
+            arguments=self.arguments, moved=case.moved, data=data, last=last, way=self.way, node=node,
+            pace=case.pace or READS,
         )  # fmt: skip
 
     def again(self, case: Case, stopped: Callable[[], bool] = never) -> Again:
@@ -92,7 +114,7 @@ class Script:
 @dataclass(frozen=True, slots=True)
 class Tried:
     """All runs of one script. ``total`` is how many places and faults there are; ``stopped``: by a signal; ``lost`` are
-    runs whose process was killed; ``others`` are runs without a fault on other clusters."""
+    runs whose process was killed."""
 
     calm: Ran
     hurt: tuple[tuple[PlannedFault, Ran], ...]
@@ -100,11 +122,10 @@ class Tried:
     seconds: float
     stopped: bool = False
     lost: tuple[PlannedFault, ...] = ()
-    others: tuple[tuple[Case, Ran], ...] = ()
 
     @property
     def all_runs(self) -> list[Ran]:
-        return [self.calm, *(ran for _, ran in (*self.others, *self.hurt))]
+        return [self.calm, *(ran for _, ran in self.hurt)]
 
     @property
     def way(self) -> str:
@@ -141,82 +162,6 @@ class Tried:
         return ExitCode.OK if self.hurt and not self.untried else ExitCode.INCONCLUSIVE
 
 
-def gated(subject: Subject, settings: Settings, way: str = "") -> GateResult:
-    """Run a program for the gate: without a fault on clusters of all releases, led by the first member and by another,
-    with drawn delays; then, if all goes well, with a fault at each of its changes. ``way``: the only one that is
-    allowed; the rules are then left to the caller.
-
-    Raises :class:`BadInput` for what can't be run here, or changes nothing.
-    """
-    script = Script(Path(subject.file), subject.arguments, subject.data, way)
-    home = case_of(script.path, subject.base, None, subject.arguments, subject.verb * subject.among_others).spec
-    shapes: dict[Case, ClusterVariant] = {}
-    budget, most = (
-        settings.budget and settings.budget * settings.share,
-        settings.runs and ceil(settings.runs * settings.share),
-    )
-    for row in range(min(CALM, max(1, (most or 99) // 4))):
-        base = replace(home, versions=settings.profiles[row % len(settings.profiles)])
-        shape = ClusterVariant(home.members, "run as it is", bool(row % 2), base.versions, base=base)
-        shapes[Case(SCRIPT, base, seed=row or None, moved=shape.moved)] = shape
-    first, *others = shapes
-    tried = rehearse(
-        script, first, most and max(1, most - len(shapes)), budget, settings.jobs, others, settings.stopped
-    )
-    refused = tuple(dict.fromkeys(one for ran in tried.all_runs for one in ran.refused))
-    _check_lab(subject, tried.calm, refused=bool(refused))
-    made = [("calm", first, tried.calm), *(("calm", *one) for one in tried.others)]
-    made += [("faults", replace(first, hits=(hit,)), ran) for hit, ran in tried.hurt]
-    made = [one for one in made if not one[-1].stopped]
-    runs = [(stage, shapes[replace(case, hits=())], _summary(case, ran)) for stage, case, ran in made]
-    known = {summary.digest: ran for (_, _, summary), (_, _, ran) in zip(runs, made, strict=True)}
-    stories, found = [], tuple[Finding, ...]()
-    for story in ways(runs):
-        ran, case = known[story.shortest.digest], story.shortest.case
-        asked = ran.blamed if case.hits else cause(subject, case.spec, ran, script.again(case, settings.stopped))
-        where = asked or Asked(0.0, "", "")
-        stories.append(replace(story, line=where.line, file=where.file, recording=ran.judged.recording))
-    if not tried.stopped and not way:
-        found = findings(subject, first.spec, tried.calm, script.again(first, settings.stopped))
-    waits = [never_ends(subject, ran.last) for _, ran in tried.hurt if ran.last and ran.waits and not ran.faults]
-    found = tuple({(one.rule, one.file, one.line, one.seen): one for one in (*found, *filter(None, waits))}.values())
-    partial = "" if len(tried.hurt) == tried.total or stories else f"{len(tried.hurt)} of {tried.total} faults tried"
-    return GateResult(
-        subject=subject,
-        digest=hashlib.sha256(subject.data).hexdigest()[:16],
-        findings=found,
-        shapes=tuple(dict.fromkeys(shape for _, shape, _ in runs)),
-        unfit=(),
-        stages=tuple(_stage(runs, name, words, whole=not partial) for name, words in STAGES.items()),
-        stories=tuple(stories),
-        tolerated=(),
-        figures=figures(runs),
-        seconds=tried.seconds,
-        partial="interrupted: what was tried until then counts" if tried.stopped else partial,
-        strict=settings.strict,
-        refused=refused,
-        coverage=tried.coverage,
-        way=tried.way,
-    )
-
-
-def gated_page(page: Subject, base: ClusterSpec, node: str, settings: Settings) -> GateResult:
-    """Play a procedure of a page as a script is played, on the cluster that it names, or else on ``base``.
-
-    Raises :class:`BadInput` if it can't be played, or is only an example for the asked size or ``node``.
-    """
-    path, verb = Path(page.file), page.verb * page.among_others
-    data = runbook.only(page.data, page.file, verb) if verb else page.data
-    home = home_of(path, base, verb=verb)
-    here, view = Program.of(path, home, data=data).here, page.view(replace(page.usual, members=home.members, base=home))
-    book, *_ = runbook.read(data, page.file, view, node or here, lab=not page.froms, verb=page.verb)
-    if book.untried:
-        raise BadInput(f"line {book.untried[0].line} can't be tried")
-    if not book.fits or book.node.name != here or page.sizes not in ((), (home.members,)):
-        raise BadInput("its names are an example's on this cluster")
-    return gated(replace(page, procedure="script", data=data, base=home), settings, PLAYED)
-
-
 def linted(subject: Subject, book: Runbook | None = None) -> tuple[Runbook, list[Finding]]:
     """For lint: the procedure of a program as one run without a fault shows it, and what is wrong with it. The rules
     have judged the ``book``, if there is one: then only what goes wrong in the run is added.
@@ -227,8 +172,8 @@ def linted(subject: Subject, book: Runbook | None = None) -> tuple[Runbook, list
     way = PLAYED if book and not (book.untried and is_program(subject.file)) else ""
     script = Script(Path(subject.file), subject.arguments, subject.data)
     calm = replace(script, way=way).run(case, never)
-    _check_changes(script.path, calm)
-    _check_lab(subject, calm, refused=bool(calm.refused))
+    check_changes(script.path, calm)
+    check_lab(subject, calm)
     if book and calm.code and not calm.made and not calm.harm:
         raise BadInput(
             f"{subject.file}:{calm.line}: it stops before its first change", why="the lab's cluster is healthy"
@@ -250,26 +195,21 @@ def linted(subject: Subject, book: Runbook | None = None) -> tuple[Runbook, list
     return replace(book, way=calm.way, untried=()), sorted(found, key=lambda one: (one.file, one.line))
 
 
-def _check_lab(subject: Subject, calm: Ran, *, refused: bool) -> None:
+def check_lab(subject: Subject, calm: Ran) -> None:
     """Raises :class:`BadInput` if the program needs something that a lab does not have."""
-    if missing := (NOT_INSTALLED if refused else NO_PROGRAM if calm.harm else MISSING).search(calm.output):
+    missing = (NOT_INSTALLED if calm.refused else NO_PROGRAM if calm.harm else MISSING).search(calm.output)
+    if not (missing or calm.lost_majority or calm.judged.end.lost):  # what is left undone may stand in that manifest
+        missing = NO_MANIFEST.search(calm.output)
+    if missing:
         raise BadInput(f"the lab lacks something that {subject.file} needs", why=missing[0].strip())
 
 
-def _check_changes(path: Path, calm: Ran) -> None:
+def check_changes(path: Path, calm: Ran) -> None:
     """Raises :class:`BadInput` if the program has changed nothing, and that says nothing about it."""
     if not calm.changes and (calm.code or not calm.faults):
         why = " ".join(calm.output.split())[-200:] or "it printed nothing"
         todo = "name its arguments, if it has any, behind --"
         raise BadInput(f"{path} changes nothing here: exit code {calm.code}", why=why, todo=todo)
-
-
-def _summary(case: Case, ran: Ran) -> RunSummary:
-    """A run that is in order, and stops writes for too long, counts as stuck."""
-    found = ran.summary(case)
-    if ran.stall is None:
-        return found
-    return replace(found, verdict=Verdict.STUCK, reasons=(f"{ran.stall[1]}, {LONGEST_STALL:.0f} s are allowed",))
 
 
 def case_of(path: Path, spec: ClusterSpec, seed: int | None, arguments: Sequence[str], verb: str = "") -> Case:
@@ -290,14 +230,17 @@ def case_of(path: Path, spec: ClusterSpec, seed: int | None, arguments: Sequence
     return Case(SCRIPT, home, seed=seed)
 
 
-STAGES = {"calm": "without any fault", "faults": "with one fault, at every change"}
-
-
-def _stage(
-    runs: Sequence[tuple[str, ClusterVariant, RunSummary]], name: str, words: str, *, whole: bool
-) -> StageResult:
-    own = [(summary, shape) for stage, shape, summary in runs if stage == name]
-    return StageResult(name, words, len(own), sum(fails(*one) for one in own), 0, whole or name == "calm", 0.0)
+def asked_for(context: click.Context, path: Path, spec: ClusterSpec, verb: str, node: str) -> tuple[Script, Case]:
+    """What ``rehearse --as-is`` runs, and where. With a ``node`` the file is played for that one, as by the gate."""
+    arguments, data = context.meta[ARGUMENTS], path.read_bytes()
+    if not node:
+        script = Script(path, arguments, runbook.only(data, str(path), verb) if verb else b"")
+        return script, case_of(path, spec, None, arguments, verb)
+    script = Script.of_procedure(path, data, verb)
+    spec = spec if spec.nodes or script.home is None else lab_for(context, spec, script.home, node)
+    if node not in spec.node_names():
+        raise BadInput(f"there is no node {node}", todo=f"--node NAME: {', '.join(spec.node_names())}")
+    return script, Case(replace(SCRIPT, node=node), spec)
 
 
 def places(spec: ClusterSpec, changes: int, seed: int | None) -> list[PlannedFault]:
@@ -314,52 +257,37 @@ def places(spec: ClusterSpec, changes: int, seed: int | None) -> list[PlannedFau
     return [one.hits[0] for one in in_rounds(found)]
 
 
-def rehearse(
-    script: Script,
-    case: Case,
-    runs: int | None,
-    budget: float | None,
-    jobs: int | None,
-    others: Sequence[Case] = (),
-    stopped: Callable[[], bool] | None = None,
-) -> Tried:
-    """``runs`` with a fault, after one without, and after one for each of ``others``; ``budget`` are seconds after
-    which no more begin; ``jobs`` at once. ``stopped`` says whether to stop; None: signals are handled here.
+def rehearse(script: Script, case: Case, runs: int | None, budget: float | None, jobs: int | None) -> Tried:
+    """``runs`` with a fault, after one without; ``budget`` are seconds after which no more begin; ``jobs`` at once.
 
     Raises :class:`BadInput` for what can't be run here, and for what is no script.
     """
     began = time.monotonic()
-    until = began + budget if budget else float("inf")
-    with stopping() if stopped is None else nullcontext(stopped) as stop:
+    with stopping() as stop:
         calm = script.run(case, stop)
         if not stop():
-            _check_changes(script.path, calm)
-        say(f"calm: {_words(calm)}")
-
-        def made(cases: Iterable[Case]) -> list[tuple[Case, Ran | None]]:
-            return [*campaign(script.run, cases, jobs or os.cpu_count() or 1, stop, until)]
-
-        elsewhere = [(one, ran) for one, ran in made([] if calm.faults else others) if ran is not None]
+            check_changes(script.path, calm)
+        say(f"calm: {words_of(calm)}")
         known = places(case.spec, len(calm.changes), case.seed)
-        chosen = known[: runs if runs is not None or budget else RUNS]
-        if calm.faults or (others and calm.stall) or any(ran.faults or ran.stall for _, ran in elsewhere):
-            chosen = []
-        found = [(one.hits[0], ran) for one, ran in made(replace(case, hits=(hit,)) for hit in chosen)]
-        hurt = tuple((hit, ran) for hit, ran in found if ran is not None and not ran.stopped)
-        lost = tuple(hit for hit, ran in found if ran is None)
-        return Tried(calm, hurt, len(known), time.monotonic() - began, stop(), lost, tuple(elsewhere))
+        chosen = [] if calm.faults else known[: runs if runs is not None or budget else RUNS]
+        cases = (replace(case, hits=(hit,)) for hit in chosen)
+        found = [*campaign(script.run, cases, jobs or os.cpu_count() or 1, stop, began + (budget or inf))]
+        hurt = tuple((one.hits[0], ran) for one, ran in found if ran is not None and not ran.stopped)
+        lost = tuple(one.hits[0] for one, ran in found if ran is None)
+        return Tried(calm, hurt, len(known), time.monotonic() - began, stop(), lost)
 
 
-def _words(ran: Ran) -> str:
+def words_of(ran: Ran) -> str:
+    """How a run went, in one line."""
     if ran.stopped:
         return "interrupted"
     changes = f"{len(ran.changes)} changes, exit code {ran.code}" if ran.code is not None else "it did not end"
     return f"{changes}: {clean(ran.faults[0]) if ran.faults else 'in order'}"
 
 
-def once(name: str, case: Case, words: Words, form: str, data: bytes) -> tuple[str, ExitCode]:
+def once(script: Script, case: Case, words: Words, form: str) -> tuple[str, ExitCode]:
     """One run of ``case`` with its story, and the exit code."""
-    ran = Script(Path(name), words.arguments, data).run(case, never)
+    ran = script.run(case, never)
     summary = ran.summary(case)
     code = ExitCode.FAILED if ran.faults else ExitCode.OK
     if form == "json":
@@ -376,7 +304,7 @@ def lines(name: str, tried: Tried) -> list[str]:
     of = f"{len(tried.hurt)} of {tried.total:,} faults tried"
     of = f"{SPOKEN[FIRST_ROUND]} tried ({len(tried.hurt):,} of {tried.total:,})" if tried.extent == FIRST_ROUND else of
     found = [f"{VERDICTS[tried.code]}: {clean(name)}, run as it is: {of}, {rate:.0f} runs a minute"]
-    found += [f"how:     {clean(tried.way)}", f"calm:    {_words(calm)}"]
+    found += [f"how:     {clean(tried.way)}", f"calm:    {words_of(calm)}"]
     found += [f"BROKEN:  {clean(fault)}" for fault in calm.faults]
     if calm.faults:
         found += ["         it ends badly without any fault, so none was tried", "printed:", *_tail(calm)]

@@ -6,7 +6,6 @@ import os
 import re
 import time
 from collections.abc import Callable, Sequence
-from contextlib import suppress
 from dataclasses import dataclass, replace
 from pathlib import Path
 
@@ -39,7 +38,7 @@ from harness.gate import gate as judge
 from harness.gate.cluster_matrix import IN_USE, PROFILES, USUAL
 from harness.gate.gate import Settings
 from harness.gate.subject import VERBS, Subject, by_name, of_file, ours
-from harness.gate.verdict import FAILED, NOTHING, PASSED, GateResult, joined
+from harness.gate.verdict import FAILED, NOTHING, PASSED, GateResult
 from harness.mutation import scoring
 from harness.mutation.runs import MutantResult
 from harness.rehearsal.verdict import Verdict
@@ -54,8 +53,6 @@ from harness.runbook.plan_export import is_export
 from harness.util.signals import stopping
 
 BUDGET, FOR_MUTANTS = "60s", "90s"
-PLAYS = 0.25
-"""The share of the time and of the runs in which a page is played."""
 CODES = {PASSED: ExitCode.OK, FAILED: ExitCode.FAILED, NOTHING: ExitCode.INCONCLUSIVE}
 
 
@@ -248,15 +245,12 @@ def gate(context: click.Context, /, subjects: tuple[str, ...], **_: object) -> N
 
 @dataclass(frozen=True, slots=True)
 class _Given:
-    """An argument: its procedures as far as they can be read (``unread``: why not), and what is to be run if it can be
-    run here (``why``: why not)."""
+    """An argument: its procedures as far as they can be read (``unread``: why not), and the ``program``, if it can be
+    run here as a whole."""
 
     subjects: Sequence[Subject]
     program: Subject | None = None
-    why: str = ""
     unread: BadInput | None = None
-    page: tuple[ClusterSpec, str] | None = None
-    """For a page that ovnswap did not write: the cluster and the node that the user asks for."""
 
     def on_its_release(self, settings: Settings) -> Settings:
         """``settings`` with the release of Kube-OVN that the file names, if it names just one."""
@@ -272,42 +266,27 @@ class _Given:
 
     def judged(self, settings: Settings) -> list[GateResult]:
         """Raises :class:`BadInput` for what can be neither run nor read."""
-        why = self.why
         if self.program is not None:
-            from harness.commands import as_is
-
             try:
-                ran = as_is.gated(self.program, settings)
+                ran = _gate(self.program, settings)
             except BadInput as error:
                 if self.unread is not None:
                     raise error if programs.is_program(self.program.file) else self.unread from error
-                why = str(error)
             else:
-                refused = [story for story in ran.stories if story.verdict is Verdict.REFUSED]
-                if not self.subjects or not refused or refused != list(ran.stories):
+                only_stops = {story.verdict for story in ran.stories} == {Verdict.REFUSED}  # the lab is healthy
+                if not self.subjects or not only_stops:
                     return [ran]
-                why = refused[0].words  # it may be for a cluster that is not in order
-        found = [self._read(subject, settings) for subject in self.subjects]
-        return [replace(one, only_read=why or one.only_read) for one in found]
-
-    def _read(self, subject: Subject, settings: Settings) -> GateResult:
-        """A procedure that was read. A page is played, and then its steps go where no play can: to other clusters,
-        known failures, pairs of faults and real servers. No step builds databases anew, so that is only played."""
-        if subject.verb == "recover" and not self.why:
-            from harness.commands import as_is
-
-            data = runbook.only(subject.data, subject.file, subject.verb)
-            with suppress(BadInput):
-                return as_is.gated(replace(subject, procedure="script", data=data, ends=0), settings)
-        elif self.page is not None:
-            from harness.commands import as_is
-
+        found = []
+        for subject in self.subjects:
             try:
-                played = as_is.gated_page(subject, *self.page, replace(settings, share=PLAYS))
+                found.append(_gate(subject, settings))
             except BadInput as error:
-                return replace(_gate(subject, settings), only_read=error.seen)
-            return joined(played, _gate(subject, replace(settings, share=1 - PLAYS)))
-        return _gate(subject, settings)
+                if subject.is_plan:
+                    raise
+                no_runs = judge.StageRuns((), settings, lambda *_: None, settings.clock()).result(subject, "")
+                findings = tuple(subject.findings(subject.shapes(settings.profiles)[0]))
+                found.append(replace(no_runs, findings=findings, only_read=str(error)))
+        return found
 
 
 def _given(name: str, asked: GateOptions, home: ClusterSpec | None) -> _Given:
@@ -331,11 +310,8 @@ def _given(name: str, asked: GateOptions, home: ClusterSpec | None) -> _Given:
     why = why or programs.to_fill_in(data)
     if unread and why:
         raise unread
-    if why:
-        return _Given(subjects, why=why)
-    if not (runs or unread):
-        is_page = subjects[0].file and not is_export(subjects[0].data)
-        return _Given(subjects, page=(_where(asked, home), asked.node) if is_page else None)
+    if why or not (runs or unread):
+        return _Given(subjects)
     if asked.node and not arguments and re.search(rb"\$\{?1\b", data):
         arguments = (asked.node,)
     program = Subject.program(name, data, _where(asked, home), arguments)
@@ -512,12 +488,19 @@ def _gate(subject: Subject, settings: Settings) -> GateResult:
                 told = now
                 say(words)
 
-        return judge.gate(subject, settings, tell)
+        if subject.is_plan:
+            return judge.gate(subject, settings, tell)
+        from harness.commands import plays
+
+        if subject.verb == "recover":  # no step builds databases anew, so it is played as a program is
+            part = runbook.only(subject.data, subject.file, subject.verb)
+            subject = replace(subject, procedure="script", data=part, ends=0)
+        return (plays.of_program if subject.procedure == "script" else plays.of_procedure)(subject, settings, tell)
 
 
 def _compare(found: Sequence[GateResult], old: _Given, settings: Settings) -> None:
     """Each with the base's procedure of the same verb, and a program with the program that it was."""
-    by_verb = {subject.verb: _Given([subject], page=old.page) for subject in old.subjects}
+    by_verb = {subject.verb: _Given([subject]) for subject in old.subjects}
     by_verb |= {"run": old} if old.program is not None else {}
     for one in found:
         if one.subject.verb not in by_verb:

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING
 import click
 from click.core import ParameterSource
 
-from harness import executors, runbook, tape
+from harness import executors, tape
 from harness.cluster.spec import TODAY
 from harness.commands import rehearsing, twin
 from harness.commands.aloud import aloud
@@ -183,7 +183,7 @@ def saved(
 ) -> None:
     """Rehearse a saved plan, or a runbook, in a lab that it fits."""
     if as_is:
-        _run_as_is(context, file, verb)
+        _run_as_is(context, file, verb, node)
         return
     text = TextFiles().read(file, "PLAN")
     name = "stdin" if file == "-" else file
@@ -281,11 +281,11 @@ def _source(context: click.Context, given: RehearseOptions, plan: Plan | None, t
 
 
 COMMANDLINE = ParameterSource.COMMANDLINE
-OF_STEPS = frozenset(("faults", "schedules", "pairs", "dask", "pace", "tape_text", "core", "report", "node", "check"))
+OF_STEPS = frozenset(("faults", "schedules", "pairs", "dask", "tape_text", "core", "report", "check"))
 """Parameters that are for steps, or for a record of them."""
 
 
-def _run_as_is(context: click.Context, file: str, verb: str | None) -> None:
+def _run_as_is(context: click.Context, file: str, verb: str | None, node: str) -> None:
     """Run a script in the sandbox, without reading it first."""
     if not Path(file).is_file():
         raise BadInput(f"there is no script {file!r}", todo="name a file that bash or Python runs")
@@ -302,16 +302,15 @@ def _run_as_is(context: click.Context, file: str, verb: str | None) -> None:
         from harness.commands import as_is
     say(f"on: {source.words()}; the script reaches nothing else")
     budget = seconds_of(given.time_budget) if given.time_budget else None
-    arguments, part = context.meta[ARGUMENTS], runbook.only(Path(file).read_bytes(), file, verb) if verb else b""
-    case = as_is.case_of(Path(file), twin.lab_of(context, source), source.options.seed, arguments, verb or "")
-    case = replace(case, moved=given.another_leads, hits=tuple(map(PlannedFault.parse, given.hits)))
+    script, case = as_is.asked_for(context, Path(file), twin.lab_of(context, source), verb or "", node)
+    hits = tuple(map(PlannedFault.parse, given.hits))
+    case = replace(case, seed=source.options.seed, pace=given.pace, moved=given.another_leads, hits=hits)
     if given.is_one_run:
-        words = Words(
-            file, source.files, source.options.node_ips, own=bool(case.spec.nodes) or None, arguments=arguments
-        )
-        text, code = as_is.once(file, case, words, form, part)
+        own = bool(case.spec.nodes) or (False if node else None)
+        words = Words(file, source.files, source.options.node_ips, node, verb or "", own, context.meta[ARGUMENTS])
+        text, code = as_is.once(script, case, words, form)
     else:
-        tried = as_is.rehearse(as_is.Script(Path(file), arguments, part), case, given.runs, budget, given.jobs)
+        tried = as_is.rehearse(script, case, given.runs, budget, given.jobs)
         text = data.dump(as_is.data(file, tried)) if form == "json" else "\n".join(as_is.lines(file, tried))
         code = enough(tried.code, tried.extent, given.at_least)
     write(text, path)

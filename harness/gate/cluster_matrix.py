@@ -47,8 +47,6 @@ class ClusterVariant:
     versions: Versions
     like: str = ""
     base: ClusterSpec = field(default=USUAL, repr=False)
-    cut: bool = field(default=False, repr=False)
-    """Whether only the beginning of the procedure can be tried: then it may leave things undone."""
 
     @property
     def spec(self) -> ClusterSpec:

@@ -100,7 +100,7 @@ def cases(
             first = view.labelled()[0].name == case.wanted.node
             part = NEW if situation.verb == "add" else FOLLOWER if not first else FIRST if found.moved else FIRST_LEADS
             shape = ClusterVariant(spec.members, part, found.moved, spec.versions, situation.name)
-            yield replace(shape, base=as_installed(subject.base, USUAL), cut=bool(subject.ends)), found
+            yield replace(shape, base=as_installed(subject.base, USUAL)), found
 
 
 def carried(hit: PlannedFault, theirs: Plan, plan: Plan) -> PlannedFault:

@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
+from functools import partial
 from itertools import islice
 
 from harness.cluster import Versions
@@ -45,6 +46,9 @@ class Tried:
     cells: int = 0
 
 
+Cases = Callable[[], Iterator[Tried]]
+
+
 @dataclass(frozen=True, slots=True)
 class Stage:
     """``share`` of the time budget; ``cases`` makes the cases."""
@@ -52,7 +56,7 @@ class Stage:
     name: str
     share: float
     words: str
-    cases: Callable[[], Iterator[Tried]]
+    cases: Cases
 
 
 def stages(
@@ -61,22 +65,26 @@ def stages(
     entries: Sequence[Entry] = (),
     profiles: Sequence[Versions] = PROFILES,
 ) -> tuple[Stage, ...]:
-    """All stages in order: the cheap ones that say most come first. ``entries`` are the known failures."""
-    known = known_scenarios(entries, subject.verb)
-    words = "in the situations of known failures" if entries else "in known failures: there is no corpus (--corpus DIR)"
+    """All stages of a plan. ``entries`` are the known failures."""
 
     def corpus() -> Iterator[Tried]:
-        for shape, case in cases(subject, known, profiles):
-            met = {one.name for one in wanted_faults(case)}
-            if case.wanted.procedure != "runbook" or all(hit.trouble in met for hit in case.hits):
-                yield Tried("corpus", shape, case)
+        return (Tried("corpus", *one) for one in cases(subject, known_scenarios(entries, subject.verb), profiles))
 
+    others = [partial(make, subject, chosen) for make in (schedules, faults, pairs)]
+    return in_order(partial(calm, subject, chosen), corpus, others[0], others[1], others[2], entries)
+
+
+def in_order(
+    calm: Cases, corpus: Cases, schedules: Cases, faults: Cases, pairs: Cases, entries: Sequence[Entry]
+) -> tuple[Stage, ...]:
+    """The stages with these cases: the cheap ones that say most come first."""
+    words = "in the situations of known failures" if entries else "in known failures: there is no corpus (--corpus DIR)"
     return (
-        Stage("calm", 0.2, "without any fault, typed at once and by a reader", lambda: calm(subject, chosen)),
+        Stage("calm", 0.2, "without any fault, typed at once and by a reader", calm),
         Stage("corpus", 0.1, words, corpus),
-        Stage("schedules", 0.15, "without any fault, with drawn delays and orders", lambda: schedules(subject, chosen)),
-        Stage("faults", 0.4, "with one fault, at every place", lambda: faults(subject, chosen)),
-        Stage("pairs", 0.15, "with two faults", lambda: pairs(subject, chosen)),
+        Stage("schedules", 0.15, "without any fault, with drawn delays and orders", schedules),
+        Stage("faults", 0.4, "with one fault, at every place", faults),
+        Stage("pairs", 0.15, "with two faults", pairs),
     )
 
 
@@ -93,12 +101,8 @@ def schedules(subject: Subject, chosen: Sequence[ClusterVariant]) -> Iterator[Tr
             yield Tried("schedules", shape, replace(case, depth=DEPTH if seed % 3 == 0 else 0))
 
 
-def wanted_faults(case: Case | None = None) -> list[fault_catalogue.NamedFault]:
-    """A runbook is typed once by a person: it has no lock, and can't be run again. So it meets what happens to nodes,
-    as a script does, and a reader who pauses; not what happens to a run of ovnswap."""
-    found = [trouble for name, trouble in fault_catalogue.FAULTS.items() if name not in NOT_SURVIVED]
-    by_hand = case is not None and case.wanted.procedure == "runbook"
-    return [one for one in found if not by_hand or one.hands in (None, fault_catalogue.OperatorFault.PAUSES)]
+def wanted_faults() -> list[fault_catalogue.NamedFault]:
+    return [trouble for name, trouble in fault_catalogue.FAULTS.items() if name not in NOT_SURVIVED]
 
 
 def faults(subject: Subject, chosen: Sequence[ClusterVariant]) -> Iterator[Tried]:
@@ -108,7 +112,7 @@ def faults(subject: Subject, chosen: Sequence[ClusterVariant]) -> Iterator[Tried
 
     def single(shape: ClusterVariant) -> list[Tried]:
         case, size = subject.case(shape), shape.members
-        found = fault_plans.in_rounds(single_faults.single_faults(case, _places(case), wanted_faults(case)))
+        found = fault_plans.in_rounds(single_faults.single_faults(case, _places(case), wanted_faults()))
         count = len(cells(found))
         at = count * begun[size] // sizes[size]
         begun[size] += 1
@@ -124,7 +128,7 @@ def pairs(subject: Subject, chosen: Sequence[ClusterVariant]) -> Iterator[Tried]
         case = subject.case(shape)
         surveyed = _places(case)
         if surveyed:
-            yield from (Tried("pairs", shape, one) for one in fault_plans.pairs(case, surveyed, wanted_faults(case)))
+            yield from (Tried("pairs", shape, one) for one in fault_plans.pairs(case, surveyed, wanted_faults()))
 
     return in_turn(two, chosen)
 
@@ -175,3 +179,14 @@ def fits(
         else:
             fitting.append(shape)
     return fitting, others
+
+
+def fitting_shapes(
+    subject: Subject, profiles: Sequence[Versions]
+) -> tuple[list[ClusterVariant], list[tuple[ClusterVariant, str]]]:
+    """:func:`fits` for all of a subject's shapes. Raises :class:`OvnswapError` if it fits no cluster at all."""
+    fitting, unfit = fits(subject, subject.shapes(profiles))
+    if not fitting:
+        shape, reason = unfit[0]
+        raise OvnswapError(f"{subject.label} can't be tried on any cluster: {shape}: {reason}", todo="ovnswap lint")
+    return fitting, unfit

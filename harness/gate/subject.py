@@ -31,6 +31,7 @@ from harness.rehearsal.case import Case
 from harness.rehearsal.lab_setup import opened
 from harness.runbook import Runbook, Written, WrittenFor
 from harness.runbook.commands import UNPLACED
+from harness.runbook.plan_export import is_export
 
 BY_NAME = re.compile(r"(guarded|documented)(?::(remove|add|replace))?")
 VERBS = {"guarded": ("remove", "add", "replace"), "documented": ("remove", "add", "replace")}
@@ -85,6 +86,11 @@ class Subject:
         return cls(name, "run", "script", name, 1, data, base=base, arguments=arguments)
 
     @property
+    def is_plan(self) -> bool:
+        """Whether ovnswap has made it: then its steps are run, and nothing is played."""
+        return not self.file or is_export(self.data)
+
+    @property
     def among_others(self) -> bool:
         """Whether the file has other procedures too."""
         return bool(self.file) and self.label != self.file
@@ -94,13 +100,13 @@ class Subject:
         led by the first of NODE_IPS and by another member."""
         if not self.own:
             usual = cluster_variants(self.verb, self.sizes, profiles, self.base)
-            return [replace(self._named(shape), cut=bool(self.ends)) for shape in usual]
+            return [self._named(shape) for shape in usual]
         found: list[ClusterVariant] = []
         for other_member_leads in (False, True)[: self.base.members]:
             shape = ClusterVariant(self.base.members, NEW, other_member_leads, profiles[0], base=self.base)
             found.append(shape if self.verb == "add" else replace(shape, part=part(self.node, self.view(shape))))
-        more = (replace(found[row % len(found)], versions=versions) for row, versions in enumerate(profiles[1:], 1))
-        return [replace(shape, cut=bool(self.ends)) for shape in (*found, *more)]
+        more = [replace(found[row % len(found)], versions=versions) for row, versions in enumerate(profiles[1:], 1)]
+        return [*found, *more]
 
     def _named(self, shape: ClusterVariant) -> ClusterVariant:
         """``shape`` with the nodes that the file names, if its own node has that part there."""

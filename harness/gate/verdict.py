@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 
 from harness.cluster.preflight import INTEGRITY_CHECK_RELEASES
 from harness.cluster.recording import Recording
@@ -46,6 +46,8 @@ class Story:
     """The release of Kube-OVN on which alone it happens, where that release deletes databases by itself."""
     file: str = ""
     """The file that has ``line``, if that is one which the runbook calls."""
+    played: Recording | None = None
+    """The timeline of the shortest run, if that was no run of a plan, which can be recorded later."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -112,7 +114,7 @@ class GateResult:
     slow: str = ""
     """The run without a fault that stops writes for too long, in words."""
     only_read: str = ""
-    """Why a program was not run, or a page not played; "" if it was."""
+    """Why a file was neither played nor run; "" if it was."""
     refused: tuple[Refused, ...] = ()
     """What the lab could not do for a program."""
     at_least: str | None = None
@@ -120,7 +122,7 @@ class GateResult:
     coverage: tuple[int, int] = (0, 0)
     """How often a kind of fault was tried at a step, and how often it can come at one."""
     way: str = ""
-    """How a script or a page was run; "" for steps alone."""
+    """How a script or a page was run; "" for a plan."""
 
     @property
     def extent(self) -> str:
@@ -176,36 +178,9 @@ class GateResult:
         return tuple(found)
 
 
-def joined(played: GateResult, steps: GateResult) -> GateResult:
-    """One result for a page, of its plays and of the runs of its ``steps``."""
-    plays = {stage.name: stage for stage in played.stages}
-    stages = tuple(
-        replace(one, tried=one.tried + more.tried, bad=one.bad + more.bad, whole=one.whole and more.whole)
-        if (more := plays.get(one.name))
-        else one
-        for one in steps.stages
-    )
-    stories = dict[tuple[str, int], Story]()
-    for story in (*played.stories, *steps.stories):  # of two that say the same, that of steps has the real servers
-        same = stories.get(key := (f"{story.verdict}: {story.words}", story.line))
-        stories[key] = story if same is None else replace(story, count=story.count + same.count)
-    runs = played.runs + steps.runs
-    return replace(
-        steps,
-        stages=stages,
-        stories=tuple(sorted(stories.values(), key=_gravity)),
-        figures=replace(steps.figures, survived=100 - 100 * sum(stage.bad for stage in stages) / max(1, runs)),
-        seconds=played.seconds + steps.seconds,
-        partial=steps.partial or played.partial,
-        way=f"{played.way} in {played.runs} of {runs} runs; the others are of its steps",
-    )
-
-
 def fails(summary: RunSummary, shape: ClusterVariant) -> bool:
     """Whether a run counts against its procedure. ``refused`` is a good end after a fault and in the situation of a
-    known failure, and a bad one otherwise. If only the beginning of the procedure was tried, only unsafe runs count."""
-    if shape.cut:
-        return summary.verdict is Verdict.UNSAFE
+    known failure, and a bad one otherwise."""
     return summary.bad or (summary.verdict is Verdict.REFUSED and not summary.case.hits and not shape.like)
 
 
@@ -223,11 +198,15 @@ def ways(runs: Sequence[tuple[str, ClusterVariant, RunSummary]]) -> list[Story]:
         shapes, release = {one for _, one, _ in group}, shape.versions.kube_ovn
         alone = release in INTEGRITY_CHECK_RELEASES and all(one.versions.kube_ovn == release for one in shapes)
         found.append(Story(verdict, words, len(group), kinds, len(shapes), shape, shortest, release=release * alone))
-    return sorted(found, key=lambda story: (*_gravity(story), -story.count, story.words))
-
-
-def _gravity(story: Story) -> tuple[bool, int]:
-    return story.verdict is not Verdict.UNSAFE, len(story.shortest.case.hits)
+    return sorted(
+        found,
+        key=lambda story: (
+            story.verdict is not Verdict.UNSAFE,
+            len(story.shortest.case.hits),
+            -story.count,
+            story.words,
+        ),
+    )
 
 
 LONGEST_STALL = 18.0

@@ -25,13 +25,12 @@ from harness.console.requests import Asked
 from harness.console.times import Times
 from harness.errors import BadInput, reading
 from harness.gate.verdict import LONGEST_STALL
-from harness.invariants import CATALOGUE, Grade
 from harness.lab_api import sandbox
 from harness.lab_api.controller_pod import ControllerPod, for_a_lab, objects_at, objects_in, pod_of
 from harness.lab_api.driven import DrivenTimes
 from harness.lab_api.folders import HOST, KUBECONFIG
 from harness.lab_api.infrastructure import Event, leaves_majority
-from harness.lab_api.practice import Judged
+from harness.lab_api.practice import Judged, is_disorder
 from harness.lab_api.scripts import Stage, stage
 from harness.lab_api.verdict import short
 from harness.report.page.svg import clock
@@ -380,7 +379,7 @@ def _reasons(lab: Stage, changes: Sequence[Asked], died: Sequence[int], *, calm:
     nodes = [one["metadata"] for one in lab.cluster.kube.store.list("Node")]
     judged: Judged = lab.server.do(lab.books.end)
     for words in (*judged.end.lost, *judged.end.violations):
-        if not _is_disorder(words):
+        if not is_disorder(words):
             yield Reason("unsafe", words, last)
     outages = list[Reason]()
     for database in DATABASES:
@@ -405,7 +404,7 @@ def _reasons(lab: Stage, changes: Sequence[Asked], died: Sequence[int], *, calm:
     nb, sb = (sorted(judged.end.members.get(database.value, ())) for database in DATABASES)
     if nb and sb and nb != sb:
         yield Reason("stuck", f"nb and sb have different members: {', '.join(nb)} and {', '.join(sb)}", last)
-    for words in (*judged.end.problems, *filter(_is_disorder, judged.end.violations)):
+    for words in (*judged.end.problems, *filter(is_disorder, judged.end.violations)):
         yield Reason("stuck", words, last)
     late = sum(one.at > now - LAST for one in changes)
     if late > FEW:
@@ -437,12 +436,6 @@ def _begin(lab: Stage, event: Event, begun: list[float], changes: Sequence[Asked
     lab.times.passed.append(look)
     lab.server.do(lambda: kube.clock.call_later(CALM, come))
     return lambda: bool(ends) and ends[0] - kube.now() < 1e-6  # less than the clocks of labs know
-
-
-def _is_disorder(violation: str) -> bool:
-    """Whether it is only about the order in which a cluster is left."""
-    ordered = [one.id for one in CATALOGUE if Grade.ORDER in (one.grade, one.end_grade)]
-    return violation.partition(":")[0] in ordered
 
 
 def _last(changes: Sequence[Asked], until: float) -> str:

@@ -17,6 +17,7 @@ from harness.console.cluster import LabCluster
 from harness.console.times import Times
 from harness.errors import BadInput, WaitTimeout
 from harness.executors.sim.executor import SimulatedExecutor
+from harness.invariants import CATALOGUE, Grade
 from harness.invariants.mutations import OPERATOR, Act
 from harness.lab_api.infrastructure import Infrastructure
 from harness.procedures.plan import Plan
@@ -184,6 +185,11 @@ class Practice:
                 names = self._cluster.files(node).names if status.is_member else None
                 if names is not None and database.file not in names:
                     yield f"{database} on {node} has lost its file: the next restart ends this member"
+
+
+def is_disorder(violation: str) -> bool:
+    """Whether it is only about the order in which a cluster is left."""
+    return any(violation.startswith(f"{one.id}:") and Grade.ORDER in (one.grade, one.end_grade) for one in CATALOGUE)
 
 
 def _rolled(one: Workload) -> bool:

@@ -55,17 +55,22 @@ class Program:
     """The text of a page."""
 
     @classmethod
-    def of(cls, path: Path, spec: ClusterSpec, arguments: Sequence[str] = (), data: bytes = b"") -> Program:
-        """``data``: what counts of the file, if not all. Raises :class:`BadInput` for a page without commands."""
+    def of(
+        cls, path: Path, spec: ClusterSpec, arguments: Sequence[str] = (), data: bytes = b"", node: str = ""
+    ) -> Program:
+        """``data``: what counts of the file, if not all. ``node``: the one that it is played for; the tasks of a
+        playbook are then typed as a page is. Raises :class:`BadInput` for a page without commands."""
         content, members = data.decode(errors="replace") or read(path), spec.node_names()[: spec.members]
-        command, here, numbers, anew = command_of(path, content), members[0], list[int](), False
+        command, here, numbers, anew = command_of(path, content), node or members[0], list[int](), False
+        if node and command[:1] == ["ansible-playbook"]:
+            command, content = [], re.sub(r"(?m)^[ \t]*#.*$", "", content)  # on a page it may be a prompt
         content = script_in(content, path.name) or content
         page = "" if command else content.replace("\r\n", "\n")
         if not command:
-            homes = runbook.written_for(content.encode(), path.name)
+            homes = [] if node else runbook.written_for(content.encode(), path.name)
             anew = bool(homes) and homes[0].verb == "recover"
             usual = spec.node_names()[-1] if homes and homes[0].verb == "add" else members[0 if anew else -1]
-            here = next((one.node for one in homes if one.node in spec.node_names()), usual)
+            here = node or next((one.node for one in homes if one.node in spec.node_names()), usual)
             content, numbers = script_of_page(page, path.name, here, members)
             command = ["bash", "/script/page.sh"]
         command[0] = "bash" if command[0] == "sh" else command[0]

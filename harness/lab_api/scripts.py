@@ -33,7 +33,7 @@ from harness.lab_api import sandbox
 from harness.lab_api.driven import DrivenTimes
 from harness.lab_api.effects import Effects, kicks
 from harness.lab_api.folders import KUBECONFIG
-from harness.lab_api.practice import Judged, Practice, prepare
+from harness.lab_api.practice import Judged, Practice, is_disorder, prepare
 from harness.lab_api.program import Program
 from harness.lab_api.program import home_of as home_of  # noqa: PLC0414
 from harness.lab_api.refused import judged as judged_refusal
@@ -43,7 +43,7 @@ from harness.rehearsal.lab_setup import go_wrong, move
 from harness.rehearsal.single_run import RunSummary
 from harness.rehearsal.verdict import Verdict
 from harness.runbook.commands import places
-from harness.runbook.player import LARGEST, Player
+from harness.runbook.player import LARGEST, READS, Player
 from harness.runbook.source_file import moved as at_home
 from harness.steps import Step
 from harness.tape import Tape
@@ -106,6 +106,8 @@ class Ran:
     """What the changes of a run without a fault did, each with the change's number."""
     way: str = PLAYED
     """How it was run; for the sandbox, also why."""
+    warned: bool = False
+    """Whether all faults were there before it began, so that it could have seen them."""
     told: tuple[tuple[float, str], ...] = ()
     """What containers did by themselves, such as a leader checker that deletes a database."""
 
@@ -116,7 +118,7 @@ class Ran:
             return ()
         end = self.judged.end
         found = [*end.lost]
-        if not self.hurt:
+        if not self.hurt or self.warned:
             lowest = self.judged.lowest.items()
             found += [
                 f"{name} loses its majority" for name, value in lowest if value < 0 and name not in self.leaderless
@@ -196,7 +198,8 @@ class Ran:
         """The run in the form that a rehearsal of a procedure has."""
         history, recording = self.judged.history, self.judged.recording
         lowest = min(self.judged.lowest.values(), default=0)
-        unsafe = self.judged.end.lost or self.judged.end.violations or (lowest < 0 and not self.leaderless)
+        end = self.judged.end
+        unsafe = end.lost or not all(map(is_disorder, end.violations)) or self.lost_majority
         verdict = Verdict.REFUSED if self.code and (self.hurt or self.faults) else Verdict.DONE
         if self.harm or (self.code is None and self.faults):
             verdict = Verdict.UNSAFE if unsafe else Verdict.STUCK
@@ -248,15 +251,19 @@ def run(
     data: bytes = b"",
     last: int = 0,
     way: str = "",
+    node: str = "",
+    pace: float = READS,
 ) -> Ran:
     """Run the script ``path`` with ``arguments`` until it ends or ``stopped``. The steps of ``hits`` are its changes,
-    from 1; ``moved``: another member than the first of NODE_IPS leads; ``data``: the part of a page that is typed;
-    ``last``: the change after which it is ended, if it comes so far within :data:`SHORT`.
+    from 1, or 0 for a fault that is there before it begins; ``moved``: another member than the first of NODE_IPS leads;
+    ``data``: the part of a page that is typed; ``last``: the change after which it is ended, if it comes so far within
+    :data:`SHORT`. ``node``: the one that its placeholders mean; it is then played as far as it can be. ``pace``:
+    cluster seconds that the reader of a page takes for each answer.
     It is played, and what the player can't play runs in a sandbox; ``way`` allows only one of the two.
 
     Raises :class:`BadInput` if neither is possible. In a run with a fault that counts as a command which is refused.
     """
-    program, why = Program.of(path, spec, arguments, data), "it is no shell script"
+    program, why = Program.of(path, spec, arguments, data, node), "it is no shell script"
     if way == SANDBOX or "\r" in program.texts[""]:
         why = "that was asked for" if way == SANDBOX else "its lines end with carriage returns"
     elif lacking := [name for name, one in program.shown.items() if name not in program.texts and one.is_file()]:
@@ -266,6 +273,7 @@ def run(
             changes, (own, parts) = Changes(cluster, times := PlayedTimes(cluster)), program.played()
             beside = {name: at_home(text, own.shown) for name, text in own.texts.items() if name}
             player = Player(changes, path.name, own.page or own.texts[""], beside, own.here, page=bool(own.page))
+            player.pace, player.lenient = pace, bool(node)
             books, watched, code, why = Practice(cluster, times), _Watched(changes, hits, last, stopped), None, ""
             if program.anew:
                 books.stop_writes()
@@ -279,9 +287,14 @@ def run(
             except Unknown as unknown:
                 why = f"line {player.line}: {unknown}"
                 player.containers.note(str(unknown))
-            if not why or ((hits or seed) and (way == PLAYED or unavailable())):
+            if not why or ((hits or seed or node) and (way == PLAYED or unavailable())):
                 output = player.printed.decode(errors="replace")
-                return watched.result(own, books, 127 if why else code, output, player.containers.unknown)
+                ran = watched.result(own, books, 127 if why else code, output, player.containers.unknown)
+                return (
+                    replace(ran, way=f"{PLAYED}, also behind line {player.passed}, where it stops here")
+                    if player.passed
+                    else ran
+                )
     if way == PLAYED:
         raise BadInput(f"{path} can't be played ({why})", todo=f"ovnswap gate {path} runs it in a sandbox")
     if lacks := unavailable():
@@ -293,7 +306,7 @@ def run(
             lab.server.do(lab.books.stop_writes)
         watched = _Watched(lab.server, hits, last, stopped, lab)
         code = _follow(lab, program, watched.is_over)
-        ran: Ran = lab.server.do(partial(watched.result, program, lab.books, code, lab.printed(), lab.server.unknown))
+        ran = lab.server.do(partial(watched.result, program, lab.books, code, lab.printed(), lab.server.unknown))
         return replace(ran, way=f"{SANDBOX} ({why})")
 
 
@@ -320,6 +333,9 @@ class _Watched:
     ) -> None:
         assert isinstance(changes.cluster, SimulatedExecutor), "it is of the backend sim"
         self._cluster, self._changes, self._hits, self._stopped = changes.cluster, changes, hits, stopped
+        for hit in (one for one in hits if not one.step and lab is None):
+            inject(self._cluster, hit, 0.0)
+            changes.times.skip(NOTICED * (hit is hits[-1]))
         self._effects, self.longest = Effects(self._cluster), SHORT + self._cluster.now() if last else LONGEST
 
         def come(position: Position, asked: Asked) -> None:
@@ -369,6 +385,7 @@ class _Watched:
         return Ran(
             *(code, output, changes, judged, bool(hits), code is None and self._stopped(), first, leaderless),
             *(tuple(refused), misled, tuple(calls.values()), calls.get(asked.call), tuple(self._effects.made)),
+            warned=bool(hits) and not any(hit.step for hit in hits),
             told=self._cluster.told(),
         )
 

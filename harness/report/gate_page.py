@@ -27,9 +27,8 @@ def gate_page(all_found: Sequence[GateResult]) -> Page:
             notes.append(f"{label}Not everything was tried: {found.partial}")
         for story in found.stories[:TOLD]:
             case = story.shortest.case
-            own = story.recording if case.wanted.procedure == "script" else None
-            shown = [Shown(own or single_run.recorded(case)[1], str(story.shape), replay_line(found, case))]
-            if story.recording is not None and own is None:
+            shown = [Shown(story.played or single_run.recorded(case)[1], str(story.shape), replay_line(found, case))]
+            if story.recording is not None:
                 shown.append(Shown(story.recording, "real servers"))
             line = f"line {story.line}{story.file and f' of {story.file}'}: " * bool(found.subject.file and story.line)
             title = f"{label}{line}{story.verdict.value}: {said(story.shortest.reasons[0])}"

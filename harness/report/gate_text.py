@@ -70,7 +70,7 @@ def _one(found: GateResult, *, details: bool) -> Iterator[str]:
     yield f"tried: {found.runs} runs on {len(found.shapes)} clusters{f'; {found.partial}' if found.partial else ''}"
     if not details:
         return
-    yield "run as it is" if found.subject.procedure == "script" else f"plan: {found.digest}"
+    yield "run as it is" if found.way else f"plan: {found.digest}"
     yield from (f"not on {shape}: {clean(reason)}" for shape, reason in found.unfit[:TOLD])
     for stage in found.stages:
         more = "" if stage.whole else ", a sample"
@@ -165,13 +165,11 @@ def replay_line(found: GateResult, case: Case) -> str:
 
 def _words(found: GateResult, case: Case) -> Words:
     one = found.subject
-    if case.wanted.procedure == "script":
-        verb = one.verb if one.among_others else ""
-        return Words(one.file, one.froms, verb=verb, own=bool(case.spec.nodes) or None, arguments=one.arguments)
-    if not one.file or case.wanted.given is None:
+    runs, verb, node = case.wanted.procedure == "script", one.verb if one.among_others else "", case.wanted.node
+    if not runs and (not one.file or case.wanted.given is None):
         return Words(subject(case))
-    verb = one.verb if one.among_others else ""
-    return Words(one.file, one.froms, node=case.wanted.node, verb=verb, own=bool(case.spec.nodes))
+    own = bool(case.spec.nodes) or (False if node else None)
+    return Words(one.file, one.froms, node=node, verb=verb, own=own, arguments=one.arguments)
 
 
 def gate_data(all_found: Sequence[GateResult]) -> dict[str, Any]:

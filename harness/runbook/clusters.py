@@ -60,6 +60,48 @@ class WrittenFor:
         members = f"members {', '.join(named[: self.spec.members])}"
         return "; ".join([members, *([f"others {', '.join(spares)}"] if spares else []), *own])
 
+    def moved(self, text: str, spec: ClusterSpec, node: str) -> tuple[str, ClusterSpec]:
+        """The procedure's ``text`` for ``node`` of the cluster ``spec``, and that cluster with the file's server ids.
+
+        The other members take each other's places in order. A list that has all of them gets those of ``spec``, and
+        ovn-central as many replicas more. A text that is written for this node of this cluster stays as it is.
+        """
+        shown = {at for at in self.spec.addresses() if re.search(rf"(?<![\w.]){re.escape(at)}\b", text)}
+        if spec.nodes and (self.node == node if self.named else shown <= {*spec.addresses()}):
+            return text, spec
+        names = {self.node: node}
+        theirs, ours = (
+            [name for name in one.node_names()[: one.members] if name != own]
+            for one, own in ((self.spec, self.node), (spec, node))
+        )
+        names |= zip(theirs, ours, strict=False)
+        if self.verb != "add":
+            names |= zip(self.spec.node_names()[self.spec.members :], spec.node_names()[spec.members :], strict=False)
+        addresses = {self.spec.address(old): spec.address(new) for old, new in names.items()}
+        others, known = [*map(self.spec.address, theirs)], names | addresses
+
+        def in_place(found: re.Match[str]) -> str:
+            sign = "\\," if "\\," in found[0] else ","
+            items = found[0].split(sign)
+            if not (items[1:] and {*others} <= {*items}):
+                return sign.join(known.get(item, item) for item in items)
+            words = [known[item] for item in items if item in known]
+            last = max((at for at, one in enumerate(words, 1) if one in map(spec.address, ours)), default=0)
+            return sign.join([*words[:last], *map(spec.address, ours[len(others) :]), *words[last:]])
+
+        word = "|".join(map(re.escape, sorted({*known, *others}, key=len, reverse=True)))
+        text = re.sub(rf"(?<![A-Za-z0-9_.-])(?:{word})(?:\\?,(?:{word}))*(?![A-Za-z0-9_-]|\.\d)", in_place, text)
+        more = spec.members - self.spec.members
+        text = re.sub(
+            r"(?m)^(?=.*ovn-central)(.*replicas\W+)([1-9])", lambda one: f"{one[1]}{int(one[2]) + more}", text
+        )
+        ids = (
+            ServerId(one.database, addresses[one.address], one.begins)
+            for one in self.spec.ids
+            if one.address in addresses
+        )
+        return text, replace(spec, ids=tuple(ids))
+
 
 def installation(calls: Sequence[Call]) -> ClusterSpec:
     """The usual cluster with the namespace, the label and the directory that the commands use."""

@@ -29,7 +29,7 @@ from harness.console.times import Over, PlayedTimes
 from harness.executors.sim.executor import SimulatedExecutor
 from harness.runbook import commands
 from harness.runbook.commands import LOOKS, NAMES, Call, Found, Unclear
-from harness.runbook.player import Player
+from harness.runbook.player import Player, hands_on
 from harness.runbook.source_file import Heading, Typed, hidden, shown
 from harness.shell import grammar
 from harness.shell.options import each_target, plain
@@ -45,7 +45,6 @@ NOTICED = 60.0
 _ACTS = ("kubectl", "helm", "sleep", *ON_NODES, "ln", "tar", "gzip", "tee", "chmod", "chown", "find", "sed")
 """Programs of the player that may change something."""
 _NODE_NAME = re.compile(r"(?:^| |nodeName=)(?!ov[ns]|kube-(?:ovn$|system))([a-z][a-z.]*[\d-][\w.-]*)(?= |,|$)")
-_HANDS_ON = re.compile(r"\| *(?:xargs|while|(?:ba)?sh)\b")
 _HARMLESS = re.compile(
     r"/(?:tmp|var/(?:tmp|log|lock|backups?)|root|home|usr/local|etc/cni|mnt|backups?)/.+"
     r"|(?!(?:ovn(?:[ns]b_db\.\w+)?|\.+)$)[\w.-]+"
@@ -185,8 +184,7 @@ class Listener(Player):
             return await super().run(call, program)
         typed = [one for words in self._typed(call) for one in self._each(words)]
         changes = [self._hear(call, words) for words in typed if not silent(words) and not is_filter(words)]
-        handed_on = (one.node.type == "pipeline" and _HANDS_ON.search(grammar.source(one.node)) for one in shell.frames)
-        kept = call.streams.out != self.streams.out and ("e" in shell.options or not self.page or any(handed_on))
+        kept = call.streams.out != self.streams.out and ("e" in shell.options or not self.page or hands_on(shell))
         self.looks |= call.name != "sleep" and (shell.tested or shell.captured or (kept and call.name in self.clients))
         waits = bool({"wait", "rollout"} & {*call.words[:4]}) and self._changed
         is_lacking = shell.place[:1] == ("ssh",) and call.name in ON_NODES and not self._has(shell.place[1])

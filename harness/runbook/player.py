@@ -15,15 +15,19 @@ from harness.cluster import CENTRAL, Database
 from harness.cluster.addresses import host_of
 from harness.console.changes import Changes
 from harness.console.containers import SHELLS_OF_NODES
-from harness.console.prompt import HOME, INSIDE, ON_NODES, Prompt, finish, host_of_ssh
+from harness.console.prompt import HOME, INSIDE, KNOWN, ON_NODES, Prompt, finish, host_of_ssh
 from harness.console.shell import Call, Ended, Input, Program, Shell, Streams, Unknown
 from harness.runbook.binding import NEW, Example
 from harness.runbook.machines import EVERY, OWN
 from harness.runbook.source_file import CLOSE, OPEN, Heading, Typed, hidden, shown
+from harness.shell import grammar
 from harness.shell.options import bare, plain
+from harness.shell.quiet import silent
 
 READS = 15
 """Cluster seconds that somebody who types a page's commands takes for each answer."""
+PATIENCE = 120.0
+"""Cluster seconds for which that person waits for a member that does not answer."""
 LARGEST = 20_000
 """Characters of what a script prints that are kept, the last ones."""
 _SHELL = r"(?:/bin/|/usr/bin/)?(?:ba)?sh(?: -[il]+)*"
@@ -31,6 +35,12 @@ _OPENS = re.compile(rf"kubectl exec (\S+)(?: --)? {_SHELL}|(?:docker|podman|nerd
 _HOLE = re.compile(f"{OPEN}([^{CLOSE}]*){CLOSE}")
 _FILLED = ("kubectl", "helm", "grep", "awk", "sed", "cd", *ON_NODES, "ovs-appctl", "ovn-appctl")
 """Programs that get values for their placeholders. All others hand them on."""
+
+
+def hands_on(shell: Shell) -> bool:
+    """Whether what the running command prints is piped to something that makes commands of it."""
+    pipes = (grammar.source(one.node) for one in shell.frames if one.node.type == "pipeline")
+    return any(re.search(r"\| *(?:xargs|while|(?:ba)?sh)\b", pipe) for pipe in pipes)
 
 
 class Player(Prompt):
@@ -53,6 +63,13 @@ class Player(Prompt):
         self._gave_up = 0
         """The exit code of the command at which the person has stopped."""
         self.shell.name, self.line = self.file, 1
+        self.pace, self.lenient = float(READS), False
+        """``lenient``: a script may have placeholders too, and a look that only a real program can take is left out."""
+        self.passed = 0
+        """Where a lenient play has gone on although the script stops before its first change, as one does that asks
+        its operator, or is for a broken cluster."""
+        self._looked = set[str]()
+        """The databases whose status the person has seen."""
 
     def _print(self, said: bytes) -> None:
         self.printed += said
@@ -60,7 +77,8 @@ class Player(Prompt):
 
     def play(self, parts: Sequence[Typed | Heading], arguments: Sequence[str] = ()) -> int:
         """The exit code. A page has none unless the person has stopped: a last look that finds nothing is no error."""
-        self.shell.parameters = [*arguments]
+        fills = self.lenient and not self.page
+        self.shell.parameters = [self.value(one[1:-1]) if fills and one[:1] == "<" else one for one in arguments]
         return finish(self.shell.whole(self._all(parts), self.streams))
 
     async def _all(self, parts: Sequence[Typed | Heading]) -> int:
@@ -75,7 +93,7 @@ class Player(Prompt):
         if part.alone:
             self.shell = replace(before.sub(), options=frozenset("e"), is_sub=False)
         if self.page:
-            await self.times.sleep(READS)
+            await self.times.sleep(self.pace)
             self.places[0] = part.host or part.above, False
             self.places[1:] = [one for one in self.places[1:] if one[1] or not part.host]
             self._arrive(self.shell.files.here)
@@ -85,11 +103,13 @@ class Player(Prompt):
             self.shell = before
 
     def prepared(self, text: str) -> str:
-        return hidden(text) if self.page else text
+        return hidden(text) if self.page or self.lenient else text
 
     def missing(self, shell: Shell, name: str) -> str:
         """On a page, a variable that is set nowhere and names something of the cluster is a placeholder."""
-        return self.placeholder(name) if self.page else super().missing(shell, name)
+        if self.lenient and name in KNOWN:
+            return KNOWN[name]
+        return self.placeholder(name) if self.page or self.lenient else super().missing(shell, name)
 
     def placeholder(self, name: str) -> str:
         is_set = re.search(rf"(?<![\w$-]){name}\+?=(?![\"{{]*\$\{{?{name}\b)|\b(?:for|read\b.*) {name}\b", self.text)
@@ -100,6 +120,11 @@ class Player(Prompt):
         return f"{OPEN}{name}{CLOSE}" if is_about and not is_set and not re.search("OPT|ARG|FLAG|DRY", name) else ""
 
     def fail(self, shell: Shell, error: Exception) -> int:
+        is_calm = self.lenient and not self.page and len(self.cluster.fired()) == self._faults
+        has_begun = any(one.number and "backup" not in one.typed for one in self.changes.asked)
+        if is_calm and not has_begun and isinstance(error, Ended) and error.code and not shell.is_sub:
+            self.passed = self.passed or shell.frames[-1].line
+            return error.code
         if not isinstance(error, Ended) and self.line == 1:
             self.line = next((one.line for one in shell.frames if one.file == self.file and one.line), 1)
         raise error
@@ -152,7 +177,13 @@ class Player(Prompt):
             return await call.shell.call(words or [":"], call.streams, functions=False)
         if self.page and not call.shell.place and self._goes(call):
             return 0
-        return await self.run(call, program)
+        try:
+            return await self.run(call, program)
+        except Unknown as unknown:
+            is_used = call.shell.tested or call.shell.captured or hands_on(call.shell)
+            if not self.lenient or type(unknown) is not Unknown or is_used or not silent([*map(shown, words)]):
+                raise
+            return 0
 
     async def run(self, call: Call, program: Program | None) -> int:
         shell, words = call.shell, [call.name, *call.words]
@@ -174,7 +205,8 @@ class Player(Prompt):
 
     async def look_again(self, call: Call, program: Program | None, code: int) -> None:
         """After a kick, a person looks at the status until the server is gone. After a fault, the person stops if the
-        server stays, or at a command that fails, unless the page says what follows then."""
+        server stays, if both statuses before the first kick show that another member does not answer, and at a command
+        that fails, unless the page says what follows then."""
         text = " ".join(call.words) * (call.name == "kubectl")
         if re.search(r"\bkick ", text):
             self._kicked = call.words[-1]
@@ -185,8 +217,19 @@ class Player(Prompt):
             if self._kicked.encode() not in said:
                 break
             code = 1
-        if code and not call.shell.tested and len(self.cluster.fired()) > self._faults:
+        is_hurt = len(self.cluster.fired()) > self._faults
+        if not self._kicked and (shows := re.search(r"([ns])b status|cluster/status OVN_([NS])", text)):
+            self._looked.add((shows[1] or shows[2]).lower())
+            if is_hurt and len(self._looked) == len(Database) and not self._all_answer():
+                code = code or int(not await self.times.within(PATIENCE, self._all_answer))
+        if code and not call.shell.tested and is_hurt:
             self._gave_up = code
+
+    def _all_answer(self) -> bool:
+        """Whether each member that is to stay has both its servers in the cluster."""
+        view = self.cluster.view()
+        stay = {node.name for node in view.labelled()} - {self.node}
+        return all(stay <= {name for name, status in view.statuses(db) if status.is_member} for db in Database)
 
     def _filled(self, words: list[str]) -> list[str]:
         """With values for placeholders, and with the lab's pods for those that the file names."""

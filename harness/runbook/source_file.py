@@ -132,7 +132,7 @@ def called(path: Path, content: str) -> tuple[dict[str, Path], dict[str, str]]:
     root = path.resolve().parent
     root = root.parents[1] if root.parts[-2:] == (".github", "workflows") else root
     there = {one.name for one in root.iterdir() if not one.name.startswith(".")} - {path.name}
-    if command_of(path, read(path))[:1] == ["ansible-playbook"]:
+    if command_of(path, read(path) if path.exists() else content)[:1] == ["ansible-playbook"]:
         content += " ".join([" group_vars host_vars", *filter(INVENTORY.fullmatch, sorted(there))])
     shown, texts, unread = dict[str, Path](), dict[str, str](), [content]
     while unread:

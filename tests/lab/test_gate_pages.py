@@ -1,6 +1,7 @@
 """The gate plays pages with faults, as it plays scripts."""
 
 import json
+import re
 import shlex
 
 import pytest
@@ -12,6 +13,7 @@ from test_runbook import seed
 from harness.cluster.spec import TODAY, ClusterSpec
 from harness.lab_api import scripts
 from harness.rehearsal.case import PlannedFault
+from harness.runbook import WrittenFor
 
 PAGES = ROOT / "tests" / "runbooks" / "operators"
 FEW = ("--runs", "1", "--jobs", "1", "--replays", "0", "--kube-ovn", "v1.13.15", "--kubernetes", "1.20", "--ovs", "3.1")
@@ -27,11 +29,10 @@ def hurt(fault, page=PAGES / "replace.zh.md", way=scripts.PLAYED):
     return scripts.run(page, home, [PlannedFault.parse(fault)], way=way)
 
 
-def test_a_right_page_is_played_with_a_fault_and_its_steps_go_on():
+def test_a_right_page_is_played_in_each_stage():
     found = gated(PAGES / "replace.zh.md")
-    assert (found["verdict"], found["verb"], found["notRun"]) == ("passed", "replace", None)
-    assert found["way"].startswith("played in 2 of ")
-    assert {stage["name"]: stage["tried"] for stage in found["stages"]}.items() >= {"faults": 2, "pairs": 1}.items()
+    assert (found["verdict"], found["verb"], found["way"]) == ("passed", "replace", "played")
+    assert [stage["name"] for stage in found["stages"] if stage["tried"]] == ["calm", "schedules", "faults", "pairs"]
 
 
 def test_the_story_of_a_play_tells_why_a_release_loses_the_majority():
@@ -40,7 +41,7 @@ def test_the_story_of_a_play_tells_why_a_release_loses_the_majority():
     assert "the leader checker ends its pod: nb: 2 servers, 3 in NODE_IPS" in told
 
 
-def test_a_play_shows_what_comes_behind_a_line_at_which_the_steps_end():
+def test_a_play_shows_what_comes_behind_a_line_that_fails():
     """The page kicks in sb by the id of nb, and its reader types on."""
     (story,) = gated(PAGES / "shrink.zh.md")["stories"]
     assert story["what"].endswith("does not answer")
@@ -49,15 +50,41 @@ def test_a_play_shows_what_comes_behind_a_line_at_which_the_steps_end():
 
 def test_a_procedure_among_others_is_played_on_its_own_cluster(tmp_path):
     (page := tmp_path / "page.md").write_bytes(seed("replace-ovn-central-node.en.md"))
-    assert gated(page, "--verb", "add")["way"].startswith("played in 2 of ")
+    assert gated(page, "--verb", "add")["way"] == "played"
     story = gated(page, "--verb", "remove")["stories"][0]
     again = ovnswap(*shlex.split(story["replay"])[1:])
     assert (again.exit_code, "loses its majority" in again.stdout, "how:     played" in again.stdout) == (1, True, True)
 
 
-def test_a_page_that_is_an_example_for_another_size_says_that_it_is_not_played():
-    found = gated(PAGES.parent / "steps.md", "--members", "5")
-    assert (found["way"], found["notRun"]) == (None, "its names are an example's on this cluster")
+def test_a_page_that_is_an_example_is_played_on_a_cluster_of_another_size(tmp_path):
+    (page := tmp_path / "page.md").write_bytes(seed("replace-ovn-central-node.en.md"))
+    options = ("--as-is", "--verb", "remove", "--members", "5", "--node", "kube-ovn-control-plane4", "--calm")
+    told = ovnswap("rehearse", str(page), *options)
+    assert "NODE_IPS=172.18.0.3,172.18.0.4,172.18.0.5,172.18.0.7" in told.stdout
+    assert (told.exit_code, "--replicas=4" in told.stdout) == (0, True), told.stdout
+
+
+@pytest.mark.parametrize(
+    ("members", "node", "expected"),
+    [(3, 0, r"plane 4\,5 2 0.3"), (5, 1, r"plane2 3\,5\,6\,7 4 0.4"), (2, 1, "plane2 3 1 0.4")],
+)
+def test_an_example_gets_the_names_lists_and_replicas_of_the_cluster(members, node, expected):
+    nodes = (("a1", "10.0.0.1"), ("a11", "10.0.0.11"), ("a2", "10.0.0.2"))
+    spec, home = ClusterSpec(members), WrittenFor("remove", 1, "a11", ClusterSpec(nodes=nodes), False, True)
+    text = r"a11 10.0.0.1\,10.0.0.2 ovn-central --replicas=2 grep 10.0.0.11."
+    name, listed, replicas, address = expected.split()
+    listed = re.sub(r"\d", r"172.18.0.\g<0>", listed)
+    moved = f"kube-ovn-control-{name} {listed} ovn-central --replicas={replicas} grep 172.18.{address}."
+    assert home.moved(text, spec, spec.node_names()[node])[0] == moved
+
+
+def test_a_reader_who_sees_both_statuses_does_not_kick_while_another_member_is_down(tmp_path):
+    ran = hurt("0:before:node-loss@sh-m2")
+    assert (ran.code, ran.faults, [one for one in ran.changes if "kick" in one.typed]) == (1, (), [])
+    (page := tmp_path / "page.md").write_text(
+        (PAGES / "replace.zh.md").read_text().replace("# kubectl ko sb status", "# date")
+    )
+    assert hurt("0:before:node-loss@sh-m2", page).lost_majority
 
 
 @pytest.mark.parametrize(
@@ -80,6 +107,12 @@ def test_a_page_that_hides_its_failures_does_harm_with_a_fault(tmp_path):
     hidden = (f"{line} || true" if line.startswith(("kubectl", "POD=")) else line for line in lines)
     (page := tmp_path / "page.md").write_text("\n".join(hidden))
     assert hurt("6:before:node-loss@sh-m2", page).harm
+
+
+@in_a_sandbox
+@needs_kubectl
+def test_a_page_is_not_failed_for_a_manifest_that_is_not_beside_it():
+    assert gated(PAGES.parent / "literal" / "applied.md")["verdict"] == "nothing"
 
 
 @pytest.fixture

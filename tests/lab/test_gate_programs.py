@@ -15,7 +15,7 @@ from support_cli import complaint, ovnswap
 from support_lab import has_modules, needs_kubectl
 
 from harness.cluster.spec import ClusterSpec
-from harness.commands import as_is, programs
+from harness.commands import plays, programs
 from harness.commands.run_findings import never_ends
 from harness.console.requests import Asked
 from harness.errors import BadInput
@@ -45,15 +45,20 @@ def write(folder: Path, name: str, text: str) -> str:
     return str(folder / name)
 
 
-def test_without_a_sandbox_it_plays_or_reads_and_says_so(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_without_a_sandbox_it_plays_and_leaves_out_a_look_that_needs_one(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(sandbox, "unavailable", lambda: "bubblewrap is not installed")
     played = ovnswap("gate", write(tmp_path, "loop.sh", UNREADABLE.format("")), *FEW)
     assert (played.exit_code, "how: played" in played.stdout) == (1, True), played.output
     path = write(tmp_path, "restart.sh", f"{N} describe deploy/ovn-central\n{READABLE}")
-    result = ovnswap("gate", path, *FEW, "-o", "github")
-    assert result.exit_code == 0, result.output
-    assert f"read, not run: {path}: can't be played (line 1: kubectl -n kube-system describe" in result.stdout
-    assert result.stdout.startswith("::notice file=")
+    result = ovnswap("gate", path, *FEW)
+    assert (result.exit_code, "how: played" in result.stdout) == (0, True), result.output
+    tasks = "".join(f"    - command: {line}\n" for line in READABLE.splitlines())
+    result = ovnswap("gate", write(tmp_path, "site.yml", f"- hosts: localhost\n  tasks:\n{tasks}"), *FEW)
+    assert (result.exit_code, "how: played" in result.stdout) == (0, True), result.output
+    result = ovnswap("gate", write(tmp_path, "asks.sh", f'read a\n[ "$a" = yes ] || exit 1\n{READABLE}'), *FEW)
+    assert (result.exit_code, "how: played, also behind line 2" in result.stdout) == (0, True), result.output
     refused = ovnswap("gate", write(tmp_path, "hidden.sh", f"fence a 2>/dev/null || true\n{READABLE}"), *FEW)
     assert (refused.exit_code, "there is no sandbox here" in complaint(refused)) == (2, True)
 
@@ -443,7 +448,7 @@ def test_mistakes_are_planted_into_a_program_and_run(tmp_path: Path) -> None:
 def test_a_program_that_is_interrupted_at_once_gets_no_verdict(tmp_path: Path) -> None:
     path = write(tmp_path, "swap.sh", UNREADABLE)
     subject = Subject(path, "run", "script", path, 1, UNREADABLE.encode(), base=ClusterSpec(spares=1))
-    found = as_is.gated(subject, Settings(stopped=lambda: True))
+    found = plays.of_program(subject, Settings(stopped=lambda: True))
     assert (found.stories, found.verdict) == ((), "nothing")
     assert found.partial.startswith("interrupted")
 

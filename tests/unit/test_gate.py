@@ -17,6 +17,7 @@ from test_runbook import SCRIPT, seed
 
 from harness.cluster import DATABASES, Versions
 from harness.cluster.spec import ClusterSpec
+from harness.commands.plays import of_procedure
 from harness.errors import BadInput
 from harness.executors import create
 from harness.gate import comparison
@@ -87,7 +88,7 @@ def exported(members: int = 3) -> bytes:
 def caught() -> GateResult:
     """The upstream-like change, on the release that had it."""
     versions = replace(PROFILES[0], kube_ovn="v1.15.9")
-    return gate(upstream(), Settings(budget=None, runs=2, replays=0, profiles=(versions,)))
+    return of_procedure(upstream(), Settings(budget=None, runs=2, replays=0, profiles=(versions,)))
 
 
 @pytest.fixture(scope="module")
@@ -182,7 +183,7 @@ def test_an_exported_runbook_without_a_section_is_another_procedure() -> None:
 def test_the_seed_page_fails_as_it_stands() -> None:
     subjects = of_file(seed("replace-ovn-central-node.en.md"), "page.md")
     assert [subject.verb for subject in subjects] == ["remove", "add"]
-    found = gate(subjects[0], replace(ONE, runs=2))
+    found = of_procedure(subjects[0], replace(ONE, runs=2))
     assert found.verdict == FAILED
     assert {"KICK-HEALTH", "SCALE-EARLY", "STALL"} <= {one.rule for one in found.errors}
     assert found.stories[0].verdict.value == "unsafe"
@@ -192,12 +193,12 @@ def test_no_verdict_rests_on_a_line_that_is_not_tried() -> None:
     """What comes before it is tried, and only what is unsafe counts; behind it nothing can be told."""
     careful = IN.replace("kubectl label", "kubectl apply -f extras.yaml\nkubectl label")
     (subject,) = of_file(careful.encode(), "a.md")
-    found = gate(subject, ONE)
+    found = of_procedure(subject, ONE)
     assert (found.verdict, found.stories) == (NOTHING, ())
-    assert f"line {subject.ends} can't be tried" in found.missing
+    assert f"line {subject.ends} could not be tried" in found.missing
     late = UPSTREAM + "\n```\nkubectl -n dev scale deploy ovn-central --replicas=2\n```\n"
     (subject,) = of_file(late.replace("wait pod", "wait -n prod pod").encode(), "a.md", sizes=(3,))
-    found = gate(subject, ONE)
+    found = of_procedure(subject, ONE)
     assert found.verdict == FAILED
     assert "WILL-FAIL" in {one.rule for one in found.errors}
 
@@ -207,7 +208,7 @@ def test_a_script_for_one_cluster_is_tried_on_that_one_only() -> None:
     assert subject.own
     assert subject.node == LEAVER, "the one that its NODE_IPS leaves out"
     assert {shape.members for shape in subject.shapes()} == {3}
-    assert gate(subject, ONE).verdict == FAILED
+    assert of_procedure(subject, ONE).verdict == FAILED
 
 
 def test_worse_than_before_is_a_failure(passed: GateResult, caught: GateResult) -> None:
@@ -247,10 +248,10 @@ def test_every_output_tells_the_same(caught: GateResult, passed: GateResult) -> 
     assert [one["verdict"] for one in as_data["subjects"]] == ["failed", "passed"]
     assert as_data["verdict"] == "failed"
     line = caught.stories[0].line
-    assert f"change.md:{line}: unsafe: P" in text
+    assert f"change.md:{line}: unsafe: nb" in text
     assert as_data["subjects"][0]["stories"][0]["line"] == line
     first = next(iter(annotated(both)))
-    assert first.startswith(f"::error file=change.md,line={line},title=ovnswap gate%3A unsafe::unsafe: P")
+    assert first.startswith(f"::error file=change.md,line={line},title=ovnswap gate%3A unsafe::unsafe: nb")
     assert "%0A" in first
     assert "\n" not in first
     suites = ElementTree.fromstring(junit(both))
@@ -377,7 +378,7 @@ def test_the_line_of_one_of_two_procedures_runs_that_one(tmp_path: Path) -> None
     at = next(index for index, line in enumerate(told) if "replay: ovnswap " in line)
     again = ovnswap(*shlex.split(told[at].partition("replay: ovnswap ")[2]))
     assert " --verb add " in told[at]
-    assert again.stdout.splitlines()[-1].strip() == told[at - 1].strip()
+    assert all(line.strip() in again.stdout for line in told[at - 6 : at - 1])
 
 
 def test_a_log_has_no_line_that_is_drawn_again() -> None:

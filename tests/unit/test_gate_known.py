@@ -6,10 +6,10 @@ from dataclasses import replace
 from pathlib import Path
 
 import pytest
-from support_cli import complaint, ovnswap
+from support_cli import ROOT, complaint, ovnswap
 from test_gate import ONE, exported, upstream
-from test_runbook import seed
 
+from harness.commands.plays import of_procedure
 from harness.errors import BadInput
 from harness.gate import corpus_stage
 from harness.gate.cluster_matrix import PROFILES
@@ -73,15 +73,12 @@ def test_an_exported_runbook_is_asked_as_the_procedure_that_it_is() -> None:
     assert {shape.members for shape, _ in found} == {3}, "the plan is for three"
 
 
-def test_a_known_failure_fails_the_gate_with_its_name() -> None:
-    entry = corpus.read(DIRECTORY / "kick-while-another-member-is-down.json")
-    settings = replace(ONE, corpus=(entry,), profiles=PROFILES)
-    (page,) = of_file(seed("replace-ovn-central-node.en.md"), "page.md", verb="remove", sizes=(3,))
-    found = gate(page, settings)
-    stages = {stage.name: stage for stage in found.stages}
-    assert (stages["corpus"].tried, stages["corpus"].bad) == (1, 1)
-    assert any("corpus" in story.stages for story in found.stories)
-    assert "as in kick-while-another-member-is-down" in " ".join(str(story.shape) for story in found.stories)
+def test_a_runbook_is_played_in_known_failures_whose_faults_it_meets_anyway() -> None:
+    names = ("two-of-five-alive", "chart-puts-node-ips-back", "disk-full")
+    known = tuple(corpus.read(DIRECTORY / f"{name}.json") for name in names)
+    (script,) = of_file((ROOT / "tests/runbooks/literal/out-of-five.sh").read_bytes(), "out.sh")
+    found = of_procedure(script, replace(ONE, corpus=known))
+    assert ([one.like for one in found.shapes if one.like], found.verdict) == (["two-of-five-alive"], PASSED)
 
 
 def test_to_refuse_is_a_good_end_in_a_known_failure() -> None:

@@ -1,20 +1,11 @@
 """Pages as operators write them: replacements, charts, and members that only sentences and tables name."""
 
 import json
-from dataclasses import replace
 
 import pytest
 from support_cli import ROOT, ovnswap
 
 from harness import runbook
-from harness.cluster import Versions
-from harness.gate import corpus_stage
-from harness.gate.control import excuse
-from harness.gate.stages import stages, wanted_faults
-from harness.gate.subject import of_file
-from harness.gate.verdict import ways
-from harness.rehearsal import single_run
-from harness.rehearsal.case import PlannedFault
 from harness.runbook.told_nodes import ToldNodes
 
 PAGES = ROOT / "tests" / "runbooks" / "operators"
@@ -97,20 +88,6 @@ def test_addresses_in_variables_and_tables(text, joins, members, about):
     assert told.about(joins=joins).replace("10.5.0.", "") == about
 
 
-@pytest.mark.parametrize(
-    ("fault", "counts"),
-    [("2:before:disk-full@sh-m3", False), ("4:before:reorder@sh-m1", False), ("19:before:delay@sh-m4", True)],
-)
-def test_after_a_fault_harm_counts_against_a_page_and_steps_that_are_left_do_not(fault, counts):
-    (subject,) = of_file(REPLACE.encode(), "a.md")
-    releases = Versions(kubernetes=(1, 22), kube_ovn="v1.13.15", ovs="3.5" if counts else "3.1")
-    shape = subject.shapes([releases])["reorder" not in fault]
-    run = single_run.run(replace(subject.case(shape), hits=(PlannedFault.parse(fault),)))
-    (story,) = ways([("faults", shape, run)])
-    assert bool(excuse(story, "replace")) is not counts
-    assert "operator-dies" not in [one.name for one in wanted_faults(run.case)]
-
-
 def test_a_page_that_names_its_release_is_tried_on_it(tmp_path):
     page = tmp_path / "page.md"
     page.write_text(f"Kube-OVN 版本：v1.12.22\n\n{REPLACE}", encoding="utf-8")
@@ -131,12 +108,3 @@ def test_the_values_of_a_chart_are_those_that_the_page_shows(tmp_path):
     shown = "\n```yaml\nMASTER_NODES: 10.61.0.1,10.61.0.{},10.61.0.4,10.61.0.5\n```\n"
     assert errors(tmp_path, text + shown.format(3)) == []
     assert ("NODE-IPS", 21) in errors(tmp_path, text + shown.format(2))
-
-
-def test_known_failures_bring_a_page_only_the_faults_that_it_meets_anyway():
-    (subject,) = of_file((PAGES / "helm-remove.md").read_bytes(), "a.md")
-    (corpus,) = (one for one in stages(subject, [], corpus_stage.read(corpus_stage.beside())) if one.name == "corpus")
-    faults = {hit.trouble for one in corpus.cases() for hit in one.case.hits}
-    assert not faults & {"reset", "operator-dies", "wipe"}
-    subject.sizes = ()  # as with a cluster's file
-    assert {one.shape.members for one in corpus.cases()} <= {5}

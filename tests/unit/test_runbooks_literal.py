@@ -9,9 +9,10 @@ import pytest
 from support_cli import ROOT
 
 from harness import executors, runbook
+from harness.commands.plays import of_procedure
 from harness.gate.cluster_matrix import PROFILES
 from harness.gate.control import excuse
-from harness.gate.gate import Settings, gate
+from harness.gate.gate import Settings
 from harness.gate.stages import fits
 from harness.gate.subject import of_file
 from harness.gate.verdict import FAILED, NOTHING, PASSED, ways
@@ -62,7 +63,7 @@ def test_lint_finds_what_is_wrong_and_nothing_else(name: str) -> None:
 @pytest.mark.parametrize("name", WRONG)
 def test_the_gate_tries_each_on_its_own_cluster(name: str) -> None:
     (subject,) = of_file((RUNBOOKS / name).read_bytes(), name)
-    found = gate(subject, Settings(budget=None, runs=1, replays=0, profiles=PROFILES[:1]))
+    found = of_procedure(subject, Settings(budget=None, runs=1, replays=0, profiles=PROFILES[:1]))
     assert subject.own is (name != "applied.md"), "it names a node, and nobody else"
     assert not subject.own or {shape.members for shape in found.shapes} == {subject.base.members}
     assert found.runs
@@ -77,19 +78,25 @@ def test_the_gate_tries_each_on_its_own_cluster(name: str) -> None:
     [
         ("out-of-five.sh", PASSED, ""),
         ("in-fourth-reachable.md", PASSED, ""),
-        ("repair-file.sh", PASSED, ""),
-        ("in-fourth.md", FAILED, "L2: writes stop for"),
+        ("in-fourth.md", FAILED, "writes stop for"),
     ],
 )
 def test_a_right_runbook_passes_and_one_that_leaves_writers_without_the_new_leader_does_not(
     name: str, verdict: str, why: str
 ) -> None:
     (subject,) = of_file((RUNBOOKS / name).read_bytes(), name)
-    found = gate(subject, Settings(budget=None, runs=1, replays=0, profiles=PROFILES[:1]))
+    found = of_procedure(subject, Settings(budget=None, runs=1, replays=0, profiles=PROFILES[:1]))
     assert found.verdict == verdict, found.reasons
-    assert found.slow.startswith(why)
-    assert not found.stories
+    assert [why in story.words for story in found.stories] == [True] * bool(why)
     assert not found.errors
+
+
+def test_a_script_for_a_broken_cluster_is_played_behind_its_own_check() -> None:
+    """Its node is the first of NODE_IPS here: without its file, and cut off, it founds a new cluster."""
+    (subject,) = of_file((RUNBOOKS / "repair-file.sh").read_bytes(), "repair-file.sh")
+    found = of_procedure(subject, Settings(budget=None, runs=1, replays=0, profiles=PROFILES[:1]))
+    assert found.way == "played, also behind line 5, where it stops here"
+    assert [(story.words[:3], story.stages) for story in found.stories] == [("S15", ("pairs",))]
 
 
 @pytest.mark.parametrize(
