@@ -115,11 +115,16 @@ def never_ends(subject: Subject, asked: Asked) -> Finding | None:
 
 
 def cause(subject: Subject, spec: ClusterSpec, ran: Ran, again: Again) -> Asked | None:
-    """The change that made ``ran``, a run without a fault, go wrong: the first mistake that the rules know of; else,
-    where a majority is lost, the first change after which that happens even if the program does nothing more."""
+    """The change that made ``ran``, a run without a fault, go wrong: a kick that names no server; the first mistake
+    that the rules know of; else, where a majority is lost, the first change after which that happens even if the
+    program does nothing more."""
     blamed, book = ran.blamed, book_of(subject, ran)
     if blamed is None or not ran.harm:
         return blamed
+    kicked = {number for number, step in ran.made if isinstance(step, steps.Kick)}
+    kicks = (one for one in ran.changes[: blamed.number or None] if "cluster/kick" in one.what)
+    if len(kicked) < 2 and (in_vain := next((one for one in kicks if one.number not in kicked), None)):
+        return in_vain
     mistakes = [one.line for one in _mistakes(book, ran) if one.rule in CAUSES]
     if earlier := [number for number in mistakes if number <= (blamed.number or len(ran.changes))]:
         return ran.changes[min(earlier) - 1]

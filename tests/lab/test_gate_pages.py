@@ -44,7 +44,7 @@ def test_the_story_of_a_play_tells_why_a_release_loses_the_majority():
 def test_a_play_shows_what_comes_behind_a_line_that_fails():
     """The page kicks in sb by the id of nb, and its reader types on."""
     (story,) = gated(PAGES / "shrink.zh.md")["stories"]
-    assert story["what"].endswith("does not answer")
+    assert (story["what"].endswith("does not answer"), story["line"]) == (True, 32)
     assert story["replay"].startswith(f"ovnswap rehearse {PAGES / 'shrink.zh.md'} --as-is")
 
 
