@@ -45,37 +45,49 @@ def tell():
     loaded = [vars(module).get("__file__") or "" for module in [*sys.modules.values()] if hasattr(module, "__dict__")]
     with open(os.environ["SIZE_FILE"], "w") as file:
         json.dump({"loaded": loaded, "entered": [*entered]}, file)
-sys.setprofile(note), threading.setprofile(note)
-from harness.cli import main
-main()
+def watch():
+    sys.setprofile(note), threading.setprofile(note)
 """
-"""Runs ovnswap, and writes down the files that it has loaded, and those in which it has called a function."""
+"""Writes down the files that a program has loaded, and those in which it has called a function since ``watch()``."""
+OVNSWAP = "watch(); from harness.cli import main; main()"
+IN_A_LAB = """
+import pathlib, subprocess
+from harness import executors
+from harness.cluster.spec import ClusterSpec
+from harness.lab_api import practice, server
+watch()
+practice.prepare(cluster := executors.create("sim", ClusterSpec()))
+server.ApiServer(cluster).write_kubeconfig(pathlib.Path("kubeconfig"))
+sys.exit(2 * subprocess.call(["kubectl", "--kubeconfig=kubeconfig", "--cache-dir=cache", *sys.argv[1:]]))
+"""
+"""kubectl, from the making of the lab until it has its answer: without the command line, and the verdict at the end."""
+JUDGES_AND_LABS = ("runbook", "lint", "gate", "mutation", "shell", "console", "lab_api")
 
 
-def watched(tree: Path, kind: str, *words: str) -> list[Path]:
-    """The files of the product that the command ``words`` has "loaded" or "entered"."""
+def watched(tree: Path, kind: str, program: str, *words: str) -> list[Path]:
+    """The files of the product that ``program`` with these arguments has "loaded" or "entered"."""
     with tempfile.TemporaryDirectory() as folder:
         Path(folder, "swap.sh").write_text(SCRIPT, encoding="utf-8")
         told = Path(folder, "told.json")
         env = {**os.environ, "PYTHONPATH": str(tree), "SIZE_FILE": str(told), "XDG_STATE_HOME": folder}
-        command = [sys.executable, "-c", WATCHED, *words]
+        command = [sys.executable, "-c", WATCHED + program, *words]
         done = subprocess.run(command, cwd=folder, env=env, capture_output=True, text=True, check=False)
         if done.returncode not in (0, 1):
-            sys.exit(f"{tree}: ovnswap {' '.join(words)}: {done.stderr}")
+            sys.exit(f"{tree}: {' '.join(words)}: {done.stderr}")
         names = json.loads(told.read_text(encoding="utf-8"))[kind]
     return [Path(name) for name in {*names} if name.startswith(tuple(f"{tree / package}/" for package in PRODUCT))]
 
 
-def called_once(tree: Path) -> int:
-    """Private functions that are named once in their file, in percent of all functions of ``harness``."""
+def called_once(tree: Path, *rooms: str) -> float:
+    """Private functions that are named once in their file, in percent of all functions in these ``rooms``."""
     functions = once = 0
-    for path in (tree / "harness").rglob("*.py"):
+    for path in (path for room in rooms for path in (tree / "harness" / room).rglob("*.py")):
         nodes = [*ast.walk(ast.parse(path.read_bytes()))]
         named = Counter(getattr(node, "id", None) or getattr(node, "attr", None) for node in nodes)
         names = [node.name for node in nodes if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef)]
         functions += len(names)
         once += sum(name.startswith("_") and not name.endswith("__") and named[name] == 1 for name in names)
-    return round(100 * once / functions)
+    return round(100 * once / functions, 1)
 
 
 def lines(path: Path) -> int:
@@ -89,19 +101,20 @@ def rows(tree: Path) -> dict[str, int]:
     return found
 
 
-def measures(tree: Path) -> dict[str, int]:
+def measures(tree: Path) -> dict[str, float]:
     texts = (str(ROOT / "tests/transcripts/page" / name) for name in ("pods.txt", "nb.txt", "sb.txt"))
-    scale = ("kubectl", "-n", "kube-system", "scale", "deployment/ovn-central", "--replicas=3")
+    scale = ("-n", "kube-system", "scale", "deployment/ovn-central", "--replicas=3")
     by_row = rows(tree)
     return {
         **{f"lines: {row}": count for row, count in by_row.items()},
         "lines: all": sum(by_row.values()),
-        "lines that status loads": sum(map(lines, watched(tree, "loaded", "status", *texts))),
+        "lines that status loads": sum(map(lines, watched(tree, "loaded", OVNSWAP, "status", *texts))),
         "files entered by a gated script": len(
-            watched(tree, "entered", "gate", "swap.sh", "--runs", "2", "--jobs", "1")
+            watched(tree, "entered", OVNSWAP, "gate", "swap.sh", "--runs", "2", "--jobs", "1")
         ),
-        "files entered by kubectl in a lab": len(watched(tree, "entered", "lab", "--", *scale)),
-        "private functions with one caller, %": called_once(tree),
+        "files entered by kubectl in a lab": len(watched(tree, "entered", IN_A_LAB, *scale)),
+        "private functions with one caller, %": called_once(tree, "."),
+        "the same in runbooks, gate and labs, %": called_once(tree, *JUDGES_AND_LABS),
     }
 
 
@@ -114,9 +127,9 @@ def main(arguments: list[str]) -> None:
         return
     with checkout(Path(arguments[0]) if arguments else None) as other:
         here, there = measures(ROOT), measures(other)
-    print(f"{'':38}{'here':>10}{other.name:>10}")
+    print(f"{'':42}{'here':>10}{other.name:>10}")
     for name, value in here.items():
-        print(f"{name:38}{value:>10,}{there[name]:>10,}")
+        print(f"{name:42}{value:>10,}{there[name]:>10,}")
 
 
 if __name__ == "__main__":
