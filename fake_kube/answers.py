@@ -6,10 +6,8 @@ from collections.abc import Mapping
 from dataclasses import replace
 from typing import Any
 
-from fake_kube.objects import KubeError
+from fake_kube.objects import KubeError, Object
 from fake_kube.resources import Resource
-
-Object = dict[str, Any]
 
 _CAUSES = {
     "Required value": "FieldValueRequired",

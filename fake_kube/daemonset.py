@@ -71,7 +71,20 @@ class DaemonSetController(Watcher):
             else:
                 self._replace(daemonset, nodes)
         daemonset.status = self._status(daemonset, nodes)
-        self._write_status(daemonset)
+        # Into the object, if it is another one.
+        counts = daemonset.status
+        status = {
+            "currentNumberScheduled": counts.current,
+            "desiredNumberScheduled": counts.desired,
+            "numberMisscheduled": 0,
+            "numberReady": counts.ready,
+            "observedGeneration": daemonset.observed,
+        }
+        some = {"numberAvailable": counts.available, "updatedNumberScheduled": counts.updated}
+        some["numberUnavailable"] = counts.desired - counts.available
+        status |= {name: number for name, number in some.items() if number > 0}
+        if status != daemonset.item["status"]:
+            self._api.store.put({**daemonset.item, "status": status})
         self._wake_when_available(daemonset)
 
     # -- which nodes have one -----------------------------------------------------------------------------------
@@ -81,9 +94,6 @@ class DaemonSetController(Watcher):
         if self._api.kubernetes.ends_deleted_pods:
             return [pod for pod in pods if not (pod.terminating and pod.phase is Phase.FAILED)]
         return pods
-
-    def _create(self, daemonset: DaemonSet, node: str) -> None:
-        self._api.create_pod(daemonset, node)
 
     def _manage(self, daemonset: DaemonSet, nodes: list[Node]) -> bool:
         """Create and remove; False if anything was done (the next round goes on)."""
@@ -95,7 +105,7 @@ class DaemonSetController(Watcher):
                 settled = False
         for name in names:
             if not self._pods(daemonset, name):
-                self._create(daemonset, name)
+                self._api.create_pod(daemonset, name)
                 settled = False
         return settled
 
@@ -141,13 +151,13 @@ class DaemonSetController(Watcher):
                 if self._is_available(daemonset, old):
                     candidates.append(old)
                 else:
-                    self._create(daemonset, node.name)
+                    self._api.create_pod(daemonset, node.name)
             elif self._is_available(daemonset, new):
                 self._api.delete_pod(old)
             else:
                 surging += 1
         for pod in self._some(candidates, daemonset.max_surge - surging):
-            self._create(daemonset, pod.target or "")
+            self._api.create_pod(daemonset, pod.target or "")
 
     def _some(self, candidates: list[Pod], count: int) -> list[Pod]:
         """Choose ``count`` of them. Kubernetes promises no order of nodes."""
@@ -170,22 +180,6 @@ class DaemonSetController(Watcher):
             ready += pod.ready
             available += self._is_available(daemonset, pod)
         return Status(len(nodes), current, updated, ready, available)
-
-    def _write_status(self, daemonset: DaemonSet) -> None:
-        """Into the object, if it is another one."""
-        counts = daemonset.status
-        status = {
-            "currentNumberScheduled": counts.current,
-            "desiredNumberScheduled": counts.desired,
-            "numberMisscheduled": 0,
-            "numberReady": counts.ready,
-            "observedGeneration": daemonset.observed,
-        }
-        some = {"numberAvailable": counts.available, "updatedNumberScheduled": counts.updated}
-        some["numberUnavailable"] = counts.desired - counts.available
-        status |= {name: number for name, number in some.items() if number > 0}
-        if status != daemonset.item["status"]:
-            self._api.store.put({**daemonset.item, "status": status})
 
     def _wake_when_available(self, daemonset: DaemonSet) -> None:
         pending = self._wakes.pop(daemonset.name, None)

@@ -132,40 +132,36 @@ class DeploymentController(Watcher):
         if deployment.held and not deployment.paused:
             deployment.progressed = self._api.now()
         deployment.held = deployment.paused
-        if deployment.paused or self._is_scaling(deployment):
+        is_scaling = any(rs.desired != deployment.replicas for rs in self._owned(deployment) if rs.replicas > 0)
+        if deployment.paused or is_scaling:
             self._scale(deployment)
         elif deployment.strategy == "Recreate":
-            self._recreate(deployment)
+            # New pods are made when the last old one is gone.
+            new = self.new_replicaset(deployment)
+            old = [rs for rs in self._owned(deployment) if rs is not new]
+            for rs in old:
+                deployment.complete &= not self._resize(deployment, rs, 0)
+            if all(pod.phase is Phase.FAILED for rs in old for pod in self._api.owned(rs.name)):
+                self._roll(deployment)
         else:
             self._roll(deployment)
         deployment.observed = deployment.generation
         self._update_status(deployment)
         self._wake_when_available(deployment)
 
-    def _is_scaling(self, deployment: Deployment) -> bool:
-        return any(rs.desired != deployment.replicas for rs in self._owned(deployment) if rs.replicas > 0)
-
     def _roll(self, deployment: Deployment) -> None:
         new = self.new_replicaset(deployment) or self._create(deployment)
-        self._revise(deployment, new)
-        if not self._grow_new(deployment, new):
+        others = [rs.revision for rs in self._owned(deployment) if rs is not new]
+        highest = max(others, default=0)
+        if new.revision <= highest:
+            new.revision = highest + 1
+            deployment.complete = False
+            deployment.progressed = self._api.now()
+        size = (
+            deployment.replicas if new.replicas > deployment.replicas else self._room_for_new(deployment, new.replicas)
+        )
+        if not self._resize(deployment, new, size):
             self._shrink_old(deployment, new)
-
-    def _recreate(self, deployment: Deployment) -> None:
-        """New pods are made when the last old one is gone."""
-        new = self.new_replicaset(deployment)
-        old = [rs for rs in self._owned(deployment) if rs is not new]
-        for rs in old:
-            deployment.complete &= not self._resize(deployment, rs, 0)
-        if all(pod.phase is Phase.FAILED for rs in old for pod in self._api.owned(rs.name)):
-            self._roll(deployment)
-
-    def _grow_new(self, deployment: Deployment, new: ReplicaSet) -> bool:
-        if new.replicas == deployment.replicas:
-            return False
-        if new.replicas > deployment.replicas:
-            return self._resize(deployment, new, deployment.replicas)
-        return self._resize(deployment, new, self._room_for_new(deployment, new.replicas))
 
     def _room_for_new(self, deployment: Deployment, size: int) -> int:
         total = sum(rs.replicas for rs in self._owned(deployment))
@@ -207,19 +203,12 @@ class DeploymentController(Watcher):
                 self._resize(deployment, only, deployment.replicas)
                 only.desired = deployment.replicas
             return
-        if new is not None and self._saturated(deployment, new):
+        if new is not None and new.replicas == new.desired == deployment.replicas == self._available(deployment, new):
             for rs in active:
                 if rs is not new:
                     self._resize(deployment, rs, 0)
             return
-        self._scale_proportionally(deployment, active)
-
-    def _saturated(self, deployment: Deployment, new: ReplicaSet) -> bool:
-        wanted = deployment.replicas
-        return new.replicas == new.desired == wanted == self._available(deployment, new)
-
-    def _scale_proportionally(self, deployment: Deployment, active: list[ReplicaSet]) -> None:
-        """Bigger ReplicaSets first; of equals the newer grows and the older shrinks."""
+        # Bigger ReplicaSets first; of equals the newer grows and the older shrinks.
         allowed = deployment.replicas + deployment.max_surge if deployment.replicas > 0 else 0
         change = allowed - sum(rs.replicas for rs in active)
         newer_first = -1 if change > 0 else 1
@@ -254,14 +243,6 @@ class DeploymentController(Watcher):
         new.desired, new.maximum = deployment.replicas, deployment.replicas + deployment.max_surge
         self._resize(deployment, new, size)
         return new
-
-    def _revise(self, deployment: Deployment, new: ReplicaSet) -> None:
-        others = [rs.revision for rs in self._owned(deployment) if rs is not new]
-        highest = max(others, default=0)
-        if new.revision <= highest:
-            new.revision = highest + 1
-            deployment.complete = False
-            deployment.progressed = self._api.now()
 
     def _resize(self, deployment: Deployment, rs: ReplicaSet, size: int) -> bool:
         if rs.replicas == size:

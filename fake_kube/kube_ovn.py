@@ -44,7 +44,7 @@ def install(
     the databases in ``directory``. Without ``clients`` there is only ovn-central. ``chart_v2``: as that chart makes
     them. Raises KubeError for an unknown node, ValueError for an unknown placement.
     """
-    names = [_node_name(cluster, node) for node in nodes]
+    names = [next((name for name, known in cluster.nodes.items() if known.address == node), node) for node in nodes]
     for name in names:
         cluster.store.patch("Node", "", name, {"metadata": {"labels": dict([label])}})
     ips = ",".join(cluster.nodes[name].address for name in names) if node_ips is None else node_ips
@@ -60,7 +60,13 @@ def install(
     )
     for item in made if clients else made[:1]:
         if chart_v2:
-            _select_by_name(item)
+            # Choose pods as charts/kube-ovn-v2 does: they have the label app, too, but their workload does not name
+            # it.
+            app = item["spec"]["selector"]["matchLabels"]["app"]
+            name = f"kube-ovn-{app}" if app.startswith("ovs") else app
+            chosen = {"app.kubernetes.io/name": name, "app.kubernetes.io/part-of": "kube-ovn"}
+            item["spec"]["selector"]["matchLabels"] = chosen
+            item["spec"]["template"]["metadata"]["labels"] |= chosen
         cluster.store.create(item["kind"], cluster.namespace, item)
 
 
@@ -126,16 +132,3 @@ def beside(profile: KubeOvnProfile, label: tuple[str, str] = MASTER_LABEL) -> li
     pod["nodeSelector"] |= dict([label])
     pod["containers"][0]["env"] = [one for one in pod["containers"][0]["env"] if one["name"] != "OVN_DB_IPS"]
     return found
-
-
-def _select_by_name(item: Object) -> None:
-    """Choose pods as charts/kube-ovn-v2 does: they have the label ``app``, too, but their workload does not name it."""
-    app = item["spec"]["selector"]["matchLabels"]["app"]
-    name = f"kube-ovn-{app}" if app.startswith("ovs") else app
-    chosen = {"app.kubernetes.io/name": name, "app.kubernetes.io/part-of": "kube-ovn"}
-    item["spec"]["selector"]["matchLabels"] = chosen
-    item["spec"]["template"]["metadata"]["labels"] |= chosen
-
-
-def _node_name(cluster: Cluster, node: str) -> str:
-    return next((name for name, known in cluster.nodes.items() if known.address == node), node)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from dataclasses import dataclass
 from functools import partial
 
 from fake_kube.api import Api
@@ -40,53 +41,28 @@ class Backoff:
         self._next = 0.0
 
 
+@dataclass(slots=True, eq=False)
 class Probe:
     """One probe of one pod.
 
     Its ticks go on with the same phase over restarts of the container, and so does the count of equal results: only
-    the opposite result or a reported liveness failure clears it.
+    the opposite result or a reported liveness failure clears it. ``report`` is called with every success, and with
+    False after ``failures`` failed probes in a row.
     """
 
-    __slots__ = (
-        "_ask",
-        "_asked",
-        "_busy",
-        "_held",
-        "_last",
-        "_now",
-        "_report",
-        "_run",
-        "_started",
-        "_ticker",
-        "_timers",
-        "kind",
-        "spec",
-    )
-
-    def __init__(
-        self,
-        kind: ProbeKind,
-        spec: ProbeSpec,
-        *,
-        timers: Timers,
-        now: Callable[[], float],
-        ask: Callable[[ProbeKind, Callable[[bool], None]], None],
-        report: Callable[[ProbeKind, bool], None],
-    ) -> None:
-        """``report`` is called with every success, and with False after ``failures`` failed probes in a row."""
-        self.kind = kind
-        self.spec = spec
-        self._timers = timers
-        self._now = now
-        self._ask = ask
-        self._report = report
-        self._ticker: Timer | None = None
-        self._started: float | None = None
-        self._held = False
-        self._last: bool | None = None
-        self._run = 0
-        self._asked = 0
-        self._busy = False
+    kind: ProbeKind
+    spec: ProbeSpec
+    timers: Timers
+    now: Callable[[], float]
+    ask: Callable[[ProbeKind, Callable[[bool], None]], None]
+    report: Callable[[ProbeKind, bool], None]
+    _ticker: Timer | None = None
+    _started: float | None = None
+    _held: bool = False
+    _last: bool | None = None
+    _run: int = 0
+    _asked: int = 0
+    _busy: bool = False
 
     def start(self, first: float) -> None:
         """Begin to tick after ``first`` seconds. A new kubelet knows nothing of the results before."""
@@ -116,13 +92,13 @@ class Probe:
         self._forget()
 
     def _tick_in(self, seconds: float) -> None:
-        self._ticker = self._timers.later(seconds, self._tick)
+        self._ticker = self.timers.later(seconds, self._tick)
 
     def _tick(self) -> None:
         self._tick_in(self.spec.period)
         if self._busy or self._held or self._started is None:
             return
-        if int(self._now() - self._started) < self.spec.initial_delay:
+        if int(self.now() - self._started) < self.spec.initial_delay:
             return
         self._busy = True
         asked = self._asked
@@ -135,9 +111,9 @@ class Probe:
                 self._forget()
                 self._result(ok)
 
-        self._ask(self.kind, answered)
+        self.ask(self.kind, answered)
         if asked == self._asked:
-            timeout = self._timers.later(self.spec.timeout, lambda: answered(False))
+            timeout = self.timers.later(self.spec.timeout, lambda: answered(False))
 
     def _forget(self) -> None:
         """Ignore the answers to all probes that were sent before."""
@@ -148,12 +124,12 @@ class Probe:
         self._run = self._run + 1 if ok == self._last else 1
         self._last = ok
         if ok:
-            self._report(self.kind, True)
+            self.report(self.kind, True)
         elif self._run >= self.spec.failures:
             if self.kind is ProbeKind.LIVENESS:
                 self._held = True
                 self._run = 0
-            self._report(self.kind, False)
+            self.report(self.kind, False)
 
 
 KILLED = 143
@@ -180,9 +156,11 @@ class PodWorker:
         self._started_before = False
         self._killing = False
         self._watched = True
+        specs = {ProbeKind.READINESS: pod.template.readiness, ProbeKind.LIVENESS: pod.template.liveness}
         self._probes = [
             Probe(kind, spec, timers=self._timers, now=api.now, ask=partial(runtime.probe, pod), report=self._probed)
-            for kind, spec in _specs(pod)
+            for kind, spec in specs.items()
+            if spec is not None
         ]
 
     # -- the container's lives ----------------------------------------------------------------------------------
@@ -374,11 +352,6 @@ class PodWorker:
         self._timers.close()
 
 
-def _specs(pod: Pod) -> list[tuple[ProbeKind, ProbeSpec]]:
-    both = ((ProbeKind.READINESS, pod.template.readiness), (ProbeKind.LIVENESS, pod.template.liveness))
-    return [(kind, spec) for kind, spec in both if spec is not None]
-
-
 class Kubelet:
     """``running`` is False while the machine is off or ``frozen``, or the kubelet itself restarts."""
 
@@ -395,7 +368,10 @@ class Kubelet:
         worker = PodWorker(self._api, self._runtime, pod)
         self.workers[pod.name] = worker
         if self.running:
-            self._admit(worker)
+            if worker.pod.template.selector.matches(self.node.labels):
+                worker.create()
+            else:
+                worker.refuse()
 
     def deleting(self, pod: Pod) -> None:
         worker = self.workers.get(pod.name)
@@ -408,12 +384,6 @@ class Kubelet:
         if worker is not None:
             worker.power_off()
             worker.close()
-
-    def _admit(self, worker: PodWorker) -> None:
-        if worker.pod.template.selector.matches(self.node.labels):
-            worker.create()
-        else:
-            worker.refuse()
 
     # -- the machine --------------------------------------------------------------------------------------------
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Mapping
 from functools import partial
 
 from fake_kube import answers
@@ -124,7 +124,8 @@ class NodeController(Watcher):
             kubelet.freeze()
         else:
             kubelet.power_off()
-        self._after(node, "node declared lost", self._lost)
+        self._cancel(node)
+        self._pending[node.name] = self._api.later(self._api.draw("node declared lost"), partial(self._lost, node))
 
     def up(self, node: Node) -> None:
         node.alive = True
@@ -145,10 +146,6 @@ class NodeController(Watcher):
     def restart_kubelet(self, node: Node) -> None:
         self._api.event("KubeletRestart", node.name)
         self.kubelets[node.name].restart()
-
-    def _after(self, node: Node, delay: str, then: Callable[[Node], None]) -> None:
-        self._cancel(node)
-        self._pending[node.name] = self._api.later(self._api.draw(delay), partial(then, node))
 
     def _cancel(self, node: Node) -> None:
         pending = self._pending.pop(node.name, None)

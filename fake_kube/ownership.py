@@ -8,9 +8,9 @@ from collections.abc import Collection, Mapping
 from typing import Any
 
 from fake_kube.answers import Refusal
+from fake_kube.objects import Object
 from fake_kube.patches import MERGE_KEYS, strategic
 
-Object = dict[str, Any]
 Path = tuple[str, ...]
 """As in ``fieldsV1``: ``f:spec``, ``f:containers``, ``k:{"name":"a"}``."""
 

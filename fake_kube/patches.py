@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from typing import Any
 
-Object = dict[str, Any]
+from fake_kube.objects import Object
 
 MERGE_KEYS: Mapping[str, tuple[str, ...]] = {
     "addresses": ("type",),

@@ -21,7 +21,9 @@ class Scheduler(Watcher):
         if change is Change.ADDED:
             self._try_in(pod, self._api.draw("scheduler binds"))
         elif change is Change.REMOVED:
-            self._forget(pod)
+            self._waiting.pop(pod.name, None)
+            if (pending := self._tries.pop(pod.name, None)) is not None:
+                pending.cancel()
             self._wake("scheduler retries after removal")
         elif change is Change.UPDATED and pod.phase is Phase.FAILED:
             is_deleted = pod.terminating and self._api.kubernetes.ends_deleted_pods
@@ -39,12 +41,6 @@ class Scheduler(Watcher):
 
     def _try_in(self, pod: Pod, delay: float) -> None:
         self._tries[pod.name] = self._api.later(delay, partial(self._try, pod))
-
-    def _forget(self, pod: Pod) -> None:
-        self._waiting.pop(pod.name, None)
-        pending = self._tries.pop(pod.name, None)
-        if pending is not None:
-            pending.cancel()
 
     def _try(self, pod: Pod) -> None:
         self._tries.pop(pod.name, None)
@@ -78,11 +74,8 @@ class Scheduler(Watcher):
             return False
         if not template.selector.matches(node.labels):
             return False
-        return not (template.spread_hosts and self._occupied(node, pod.app or template.app))
-
-    def _occupied(self, node: Node, app: str) -> bool:
-        """Whether a pod of ``app`` blocks the node: one that is being deleted does, a finished one does not."""
-        return any(
-            other.node == node.name and other.app == app and other.phase not in (Phase.FAILED, Phase.SUCCEEDED)
-            for other in self._api.pods.values()
+        # A pod that is being deleted blocks its node, a finished one does not.
+        there = (
+            other.app for other in self._api.pods_on(node.name) if other.phase not in (Phase.FAILED, Phase.SUCCEEDED)
         )
+        return not (template.spread_hosts and (pod.app or template.app) in there)

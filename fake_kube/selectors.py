@@ -8,7 +8,8 @@ from collections.abc import Callable, Iterator, Mapping
 from functools import lru_cache
 from typing import Any
 
-Object = dict[str, Any]
+from fake_kube.objects import Object
+
 Test = Callable[[Object], bool]
 
 _SET = re.compile(r"\s*(?P<key>[\w./-]+)\s+(?P<how>in|notin)\s+\((?P<values>[^()]*)\)\s*")

@@ -245,7 +245,11 @@ def start_script(env: Mapping[str, str], profile: KubeOvnProfile) -> Script:
         if node_ips:
             yield from _clustered(node_ips, own, profile)
         else:
-            yield from _standalone()
+            # Empty NODE_IPS: serve whatever file is there, without raft if there is none.
+            for db in BOTH:
+                yield CreateStandalone(db)
+                yield StartServer(db)
+            yield StartNorthd(())
         yield Serve()
     except _Exit:
         pass
@@ -275,14 +279,6 @@ def _clustered(node_ips: str, own: str, profile: KubeOvnProfile) -> Generator[Re
     elif first == own:
         remotes = dict.fromkeys(BOTH)
     yield from _start_all(remotes, peers)
-
-
-def _standalone() -> Generator[Request, Any, None]:
-    """Empty NODE_IPS: serve whatever file is there, without raft if there is none."""
-    for db in BOTH:
-        yield CreateStandalone(db)
-        yield StartServer(db)
-    yield StartNorthd(())
 
 
 def _find_leader(db: str, peers: tuple[str, ...]) -> Generator[Request, Any, str | None]:

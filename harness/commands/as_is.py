@@ -24,8 +24,8 @@ from harness.gate.subject import Subject
 from harness.gate.verdict import Refused
 from harness.lab_api.program import hides_nodes, home_of, named_nodes
 from harness.lab_api.scripts import PLAYED, Ran, run
-from harness.lint import CAUSES, LINES, WARNING, Finding
-from harness.lint.rules import FAILS, UNTRIED
+from harness.lint import CAUSES, WARNING, Finding
+from harness.lint.rules import FAILS, UNTRIED, of_line
 from harness.procedures.wanted import Wanted
 from harness.rehearsal import fault_catalogue
 from harness.rehearsal.case import Case, PlannedFault, Position
@@ -58,7 +58,6 @@ NOT_INSTALLED = re.compile(r"(?m)^/script/.*: command not found$")
 NO_MANIFEST = re.compile(r'.*the path ".*" does not exist.*')
 MISSING = re.compile(rf"{NO_PROGRAM.pattern}|.*\(NotFound\).*")
 """Printed by a script that needs something which a lab does not have. Without a program harm says nothing."""
-DOCS = "docs/runbooks.md"
 RUNS = 12
 """Runs with a fault, unless an option says otherwise: each costs seconds."""
 
@@ -180,15 +179,15 @@ def linted(subject: Subject, book: Runbook | None = None) -> tuple[Runbook, list
         )
     found = [] if book else [*findings(subject, case.spec, calm, script.again(case))]
     for one in (one for one in calm.refused if one.changes or one.decides):
-        level, why = LINES[UNTRIED]
         fix = "try it on a cluster that may break"
-        found.append(Finding(UNTRIED, level, one.file or subject.file, one.line or 1, one.what, why, DOCS, fix))
+        found.append(of_line(UNTRIED, one.file or subject.file, one.line, one.what, fix))
     if (wrong := calm.faults or (calm.stall or ())[1:]) and not any(one.rule in CAUSES for one in found):
         asked = cause(subject, case.spec, calm, script.again(case)) or Asked(0.0, "", "")
         seen, fix = f"{asked.typed}: {wrong[0]}", f"ovnswap rehearse {subject.file} --as-is --calm tells how"
-        why = "a run without any fault went wrong"
-        level = WARNING if book and not calm.faults else LINES[FAILS][0]  # the pause depends on who leads
-        found.append(Finding(FAILS, level, asked.file or subject.file, asked.line or 1, seen, why, DOCS, fix))
+        fails = of_line(FAILS, asked.file or subject.file, asked.line, seen, fix, "a run without any fault went wrong")
+        found.append(
+            replace(fails, level=WARNING) if book and not calm.faults else fails
+        )  # a pause depends on who leads
     if book is None:
         book = book_of(subject, calm) or Runbook(subject.file, "run", 1, calm.first.nodes[0], (), ())
         book = replace(book, changes=len(calm.changes))

@@ -14,6 +14,7 @@ from harness.errors import BadInput
 from harness.gate.subject import Subject
 from harness.lab_api.scripts import Ran
 from harness.lint import CAUSES, LINES, RULES, WAITS, Finding, lint
+from harness.lint.rules import of_line
 from harness.runbook import Runbook, Written
 
 UNSEEN = ("FILES-EARLY", "FIRST-MOVED", "LABEL-RETURNS", "NEW-FIRST")
@@ -42,16 +43,7 @@ def findings(subject: Subject, spec: ClusterSpec, calm: Ran, again: Again) -> tu
         result = [one for one in result if one.rule not in HEALTH or one.rule in heedless]
         if kick and "KICK-HEALTH" in heedless - known:
             rule = next(one for one in RULES if one.id == "KICK-HEALTH")
-            finding = Finding(
-                rule.id,
-                rule.level,
-                subject.file,
-                0,
-                f"it kicks although {stay[-1]} is down",
-                rule.why,
-                rule.fact,
-                rule.fix,
-            )
+            finding = rule.finding(subject.file, 0, f"it kicks although {stay[-1]} is down")
             result.append(_at(finding, calm.changes[kick - 1]))
     endless = r"rollout status (?!.*--timeout)(?:.* )?(?:ds|daemonsets?)\b"  # a Deployment has a deadline of its own
     waits = (never_ends(subject, one) for one in calm.calls if re.search(endless, one.typed))
@@ -106,12 +98,11 @@ def _at(finding: Finding, asked: Asked) -> Finding:
 def never_ends(subject: Subject, asked: Asked) -> Finding | None:
     """``asked`` waits for a node that is lost for good. That does no harm, but somebody has to end it. None if its line
     has a limit, as ``timeout 600 kubectl ...`` has."""
-    level, why = LINES[WAITS]
     lines = [] if asked.file else subject.data.decode(errors="replace").splitlines()
     text = lines[asked.line - 1].strip() if 0 < asked.line <= len(lines) else asked.typed
     fix = "add --timeout=600s" if "rollout status" in asked.typed else "add --timeout=600s, or a last try"
-    found = Finding(WAITS, level, subject.file, 0, text, why, "docs/runbooks.md", fix)
-    return None if re.search(r"(?<!-)\btimeout ", text) else _at(found, asked)
+    found = of_line(WAITS, asked.file or subject.file, asked.line, text, fix)
+    return None if re.search(r"(?<!-)\btimeout ", text) else found
 
 
 def cause(subject: Subject, spec: ClusterSpec, ran: Ran, again: Again) -> Asked | None:

@@ -91,16 +91,12 @@ class RealTimes(Times):
         return await asyncio.to_thread(question)
 
     async def go(self) -> None:
-        await asyncio.gather(self._tell(), self._look())
+        async def again_and_again(calls: list[Callable[[], None]], *, ask_servers: bool) -> None:
+            while True:
+                for call in calls:
+                    await self.ask(call) if ask_servers else call()
+                await asyncio.sleep(TICK)
 
-    async def _tell(self) -> None:
-        while True:
-            for call in self.passed:
-                call()
-            await asyncio.sleep(TICK)
-
-    async def _look(self) -> None:
-        while True:
-            for look in self.looks:
-                await asyncio.to_thread(look)
-            await asyncio.sleep(TICK)
+        await asyncio.gather(
+            again_and_again(self.passed, ask_servers=False), again_and_again(self.looks, ask_servers=True)
+        )

@@ -53,7 +53,3 @@ class Changes:
         if changes:
             self.before_change(asked)
         return asked
-
-    def done(self, asked: Asked) -> None:
-        """Call ``after_change``, which may be set at any time."""
-        self.after_change(asked)

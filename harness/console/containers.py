@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import posixpath
 from collections.abc import Callable, Mapping
-from typing import Any
 
 from fake_kube import answers
+from fake_kube.objects import Object
 from harness.console.backends import nodes_of
 from harness.console.cluster import LabCluster
 from harness.console.files import Files, Mount, Tree
@@ -14,9 +14,6 @@ from harness.console.services import services
 from harness.console.shell import Program, Shell, Streams, Unknown
 from harness.console.times import Times
 from harness.console.tools import usual
-
-Object = dict[str, Any]
-
 
 SHELLS_OF_NODES = "ovnswap-nodes"
 """A namespace that is nowhere listed: its pods are the nodes' own shells, for the program ssh of a lab."""

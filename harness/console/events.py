@@ -36,52 +36,40 @@ class Events:
         for event in self._cluster.events[self._read :]:
             told = self._told(event)
             if told is not None:
-                self._add(told, event.at)
+                before = self._found.pop(told, None) or self._new(told, event.at)
+                self._found[told] = {**before, "count": before["count"] + 1, "lastTimestamp": stamp(event.at)}
         self._read = len(self._cluster.events)
         for told in list(self._found)[:-KEPT]:
             del self._found[told]
         return list(self._found.values())
 
-    def _add(self, told: Told, at: float) -> None:
-        when = stamp(at)
-        before = self._found.pop(told, None)
-        if before is not None:
-            self._found[told] = {**before, "count": before["count"] + 1, "lastTimestamp": when}
-            return
-        kind, (where, name) = told.about[0], self._cluster.place(told.about[1])
-        where = "default" if kind == "Node" else where
-        digits = uid(*told.about, told.reason, told.message, at).replace("-", "")
-        about = {"apiVersion": "apps/v1" if kind in _APPS else "v1", "kind": kind, "name": name}
+    def _new(self, told: Told, at: float) -> Object:
+        """The object before it has counted anything. If what it is about is gone, the name stands for its uid."""
+        (kind, known), cluster = told.about, self._cluster
+        where, name = ("default", known) if kind == "Node" else cluster.place(known)
+        about = {"apiVersion": "apps/v1" if kind in _APPS else "v1", "kind": kind, "name": name, "uid": known}
         about |= {"namespace": where} if kind != "Node" else {}
-        about |= {"uid": self._uid(*told.about)}
-        self._found[told] = {
+        if kind == "ReplicaSet":
+            about["uid"] = cluster.replicasets[known].uid if known in cluster.replicasets else known
+        elif found := cluster.store.find(kind, *cluster.place(known)):
+            about["uid"] = found["metadata"]["uid"]
+        digits = uid(*told.about, told.reason, told.message, at).replace("-", "")
+        meta = {"name": f"{name}.{digits[:16]}", "namespace": where, "uid": uid("Event", digits)}
+        return {
             "apiVersion": "v1",
             "kind": "Event",
-            "metadata": {
-                "name": f"{name}.{digits[:16]}",
-                "namespace": where,
-                "uid": uid("Event", digits),
-                "creationTimestamp": when,
-            },
+            "metadata": {**meta, "creationTimestamp": stamp(at)},
             "involvedObject": about,
             "reason": told.reason,
             "message": told.message,
             "source": {"component": told.source},
             "reportingComponent": told.source,
             "reportingInstance": "",
-            "firstTimestamp": when,
-            "lastTimestamp": when,
+            "firstTimestamp": stamp(at),
             "eventTime": None,
-            "count": 1,
+            "count": 0,
             "type": "Warning" if told.warning else "Normal",
         }
-
-    def _uid(self, kind: str, name: str) -> str:
-        """Of the object, if it is still there; a node's events have its name in that place."""
-        if kind == "ReplicaSet":
-            return self._cluster.replicasets[name].uid if name in self._cluster.replicasets else name
-        found = self._cluster.store.find(kind, *self._cluster.place(name))
-        return found["metadata"]["uid"] if found is not None else name
 
     def _told(self, event: Event) -> Told | None:
         first, _, rest = event.text.partition(" ")

@@ -6,7 +6,7 @@ from collections.abc import Iterator, Mapping
 
 from fake_kube.cluster import Cluster
 from fake_kube.deployment import REVISION
-from fake_kube.objects import HASH_LABEL, REVISION_LABEL, Object, ReplicaSet, moment, reference, stamp, uid
+from fake_kube.objects import HASH_LABEL, REVISION_LABEL, Object, moment, reference, stamp, uid
 from harness.console.times import Times
 
 LAST_APPLIED = "kubectl.kubernetes.io/last-applied-configuration"
@@ -29,39 +29,38 @@ class Manifests:
         return {**meta, "creationTimestamp": stamp(created), **({"labels": labels} if labels else {})}
 
     def replicasets(self) -> Iterator[Object]:
-        return map(self._replicaset, self._kube.replicasets.values())
-
-    def _replicaset(self, one: ReplicaSet) -> Object:
-        written = one.template.item
-        labels = {**(written["metadata"].get("labels") or {}), HASH_LABEL: one.template_hash}
-        pods = [pod for pod in self._kube.pods.values() if pod.owner == one.name and pod.active]
-        notes = {"desired-replicas": one.desired, "max-replicas": one.maximum, "revision": one.revision}
-        prefix, owner = REVISION.rpartition("/")[0], self._kube.deployments.get(one.deployment)
-        meta = self._meta("ReplicaSet", one.name, one.created, labels) | {"generation": 1}
-        chosen, wait = {"matchLabels": labels}, 0.0
-        if owner is not None:
-            meta["ownerReferences"] = [reference(owner)]
-            chosen, wait = owner.item["spec"]["selector"], owner.min_ready_seconds
-            if owner.template_hash == one.template_hash:
-                self._notes[one.uid] = owner.item["metadata"].get("annotations") or {}
-        copied = {key: text for key, text in self._notes.get(one.uid, {}).items() if key != LAST_APPLIED}
-        meta["annotations"] = copied | {f"{prefix}/{name}": str(number) for name, number in notes.items()}
-        counts = {"fullyLabeledReplicas": len(pods), "readyReplicas": sum(pod.ready for pod in pods)}
-        counts |= {
-            "availableReplicas": sum(pod.available(self._kube.now(), wait) for pod in pods),
-            "observedGeneration": 1,
-        }
-        return {
-            "apiVersion": "apps/v1",
-            "kind": "ReplicaSet",
-            "metadata": meta,
-            "spec": {
-                "replicas": one.replicas,
-                "selector": chosen | {"matchLabels": chosen.get("matchLabels", {}) | {HASH_LABEL: one.template_hash}},
-                "template": {**written, "metadata": {**written["metadata"], "labels": labels}},
-            },
-            "status": {"replicas": len(pods), **{name: number for name, number in counts.items() if number}},
-        }
+        for one in self._kube.replicasets.values():
+            written = one.template.item
+            labels = {**(written["metadata"].get("labels") or {}), HASH_LABEL: one.template_hash}
+            pods = [pod for pod in self._kube.pods.values() if pod.owner == one.name and pod.active]
+            notes = {"desired-replicas": one.desired, "max-replicas": one.maximum, "revision": one.revision}
+            prefix, owner = REVISION.rpartition("/")[0], self._kube.deployments.get(one.deployment)
+            meta = self._meta("ReplicaSet", one.name, one.created, labels) | {"generation": 1}
+            chosen, wait = {"matchLabels": labels}, 0.0
+            if owner is not None:
+                meta["ownerReferences"] = [reference(owner)]
+                chosen, wait = owner.item["spec"]["selector"], owner.min_ready_seconds
+                if owner.template_hash == one.template_hash:
+                    self._notes[one.uid] = owner.item["metadata"].get("annotations") or {}
+            copied = {key: text for key, text in self._notes.get(one.uid, {}).items() if key != LAST_APPLIED}
+            meta["annotations"] = copied | {f"{prefix}/{name}": str(number) for name, number in notes.items()}
+            counts = {"fullyLabeledReplicas": len(pods), "readyReplicas": sum(pod.ready for pod in pods)}
+            counts |= {
+                "availableReplicas": sum(pod.available(self._kube.now(), wait) for pod in pods),
+                "observedGeneration": 1,
+            }
+            yield {
+                "apiVersion": "apps/v1",
+                "kind": "ReplicaSet",
+                "metadata": meta,
+                "spec": {
+                    "replicas": one.replicas,
+                    "selector": chosen
+                    | {"matchLabels": chosen.get("matchLabels", {}) | {HASH_LABEL: one.template_hash}},
+                    "template": {**written, "metadata": {**written["metadata"], "labels": labels}},
+                },
+                "status": {"replicas": len(pods), **{name: number for name, number in counts.items() if number}},
+            }
 
     def revisions(self) -> Iterator[Object]:
         """What ``rollout history`` and ``rollout undo`` of DaemonSets read. A template that is back is the newest."""

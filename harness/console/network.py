@@ -7,7 +7,7 @@ from ipaddress import ip_network
 
 from fake_kube import answers, resources, selectors
 from fake_kube.cluster import Cluster
-from fake_kube.objects import Object, Phase, Pod, uid
+from fake_kube.objects import Object, Phase, uid
 from harness.cluster import CENTRAL
 
 SERVICES = {"ovn-nb": 6641, "ovn-sb": 6642, "ovn-northd": 6643}
@@ -86,17 +86,15 @@ def slices(kube: Cluster) -> Iterator[Object]:
         ]
         made = {key: meta[key] for key in ("name", "namespace", "creationTimestamp")}
         made |= {"uid": uid("EndpointSlice", meta["uid"]), "labels": {"kubernetes.io/service-name": meta["name"]}}
-        ports = [_target(port, pods) for port in spec.get("ports", ())]
+        own = (one for pod in pods[:1] for box in pod.item["spec"]["containers"] for one in box.get("ports", ()))
+        named, ports = {one.get("name"): one["containerPort"] for one in own}, list[Object]()
+        for port in spec.get("ports", ()):  # a Service may call a port of its pods by its name
+            number = port["targetPort"] if isinstance(port["targetPort"], int) else named.get(port["targetPort"])
+            ports.append(
+                {key: port[key] for key in ("name", "protocol") if key in port} | {"port": number or port["port"]}
+            )
         found = {"metadata": made, "addressType": "IPv4", "endpoints": ends, "ports": ports}
         yield {"apiVersion": "discovery.k8s.io/v1", "kind": "EndpointSlice", **found}
-
-
-def _target(port: Object, pods: list[Pod]) -> Object:
-    """The port of the pods for one of a Service, which may name it."""
-    own = [one for pod in pods[:1] for box in pod.item["spec"]["containers"] for one in box.get("ports", ())]
-    number = next((one["containerPort"] for one in own if one.get("name") == port["targetPort"]), port["targetPort"])
-    said = {key: port[key] for key in ("name", "protocol") if key in port}
-    return said | {"port": number if isinstance(number, int) else port["port"]}
 
 
 def endpoints(kube: Cluster) -> Iterator[Object]:

@@ -71,7 +71,7 @@ class Objects:
         self._kept: dict[Resource, dict[Key, Object]] = {resource: {} for resource in self._made}
         self._stay = [key_of(item) for item in self._store.list(resources.NAMESPACES.kind)]
         """What a lab can't be without."""
-        times.passed.append(self._time_passed)
+        times.passed.append(lambda: self.refresh(self.watched) if self.watched else None)
         self.refresh()
 
     @property
@@ -90,15 +90,20 @@ class Objects:
 
     # -- looking --------------------------------------------------------------------------------------------------
 
-    def _time_passed(self) -> None:
-        if self.watched:
-            self.refresh(self.watched)
-
     def refresh(self, only: Collection[Resource] = ()) -> None:
         """See what has changed since the last look, be it ``only`` in objects of these kinds."""
         for resource, make in self._made.items():
-            if not only or resource in only:
-                self._follow(resource, {key_of(item): item for item in make()})
+            if only and resource not in only:
+                continue
+            # Only what looks otherwise than at the last look is put there: clients may have such objects, too.
+            known, made = self._kept[resource], {key_of(item): item for item in make()}
+            self._kept[resource] = made
+            for key, item in made.items():
+                if known.get(key) != item and self._store.find("Namespace", "", key[1]) is not None:
+                    self._store.put(item)
+            for key in known:
+                if key not in made and (gone := self._store.find(*key)) is not None:
+                    self._store.remove(gone)
         for budget in self._store.list(resources.BUDGETS.kind):
             seen = {"observedGeneration": budget["metadata"]["generation"]}
             before, status = budget.get("status", {}), budgets.status(self._kube, budget) | seen
@@ -127,17 +132,6 @@ class Objects:
         self.silent = False
         self.news += 1
         self._wake()
-
-    def _follow(self, resource: Resource, made: dict[Key, Object]) -> None:
-        """Put what looks otherwise than at the last look into the store. Clients may have objects of that kind, too."""
-        known, self._kept[resource] = self._kept[resource], made
-        for key, item in made.items():
-            if known.get(key) != item and self._store.find("Namespace", "", key[1]) is not None:
-                self._store.put(item)
-        for key in [key for key in known if key not in made]:
-            gone = self._store.find(*key)
-            if gone is not None:
-                self._store.remove(gone)
 
     def shown(self, item: Object) -> Object:
         """An object of the store with the times of people."""

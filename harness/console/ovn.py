@@ -5,9 +5,10 @@ from __future__ import annotations
 import json
 import posixpath
 import re
+from collections.abc import Callable
 from contextlib import suppress
 
-from fake_kube.objects import Object, uid
+from fake_kube.objects import uid
 from fake_raft import Disk, Network, Process, StartRefused
 from fake_raft.status import CommandReply
 from harness.cluster import CENTRAL, DATABASES, Database
@@ -81,7 +82,12 @@ class Ovn:
         """``restore SOCKET SCHEMA``, and ``transact SOCKET JSON`` of one operation on external_ids. Each adds a row
         that says it, and deletes none, as the simulated databases have no tables."""
         options, words = parted(call.words)
-        database, operation = _asked_for(words)
+        schema, operation = words[2:] if words[:1] == ["restore"] else [], None
+        with suppress(ValueError, IndexError, TypeError):
+            if words[0] == "transact":
+                name, operation = json.loads(words[2])
+                schema = [name] if "external_ids" in words[2] and operation["op"] in ("select", "mutate") else []
+        database = next((db for db in DATABASES if schema == [db.schema]), None)
         if database is None:
             raise Unknown(f"ovsdb-client {' '.join(call.words)}: not in this lab (restore and external_ids are)")
         await call.streams.read()
@@ -94,47 +100,35 @@ class Ovn:
                 pair for _, verb, (_, pairs) in operation.get("mutations", ()) if verb == "insert" for pair in pairs
             ]
             row = f"{EXTERNAL_IDS}{json.dumps(inserted)}" if inserted else ""
-        if row and (failed := await self._commit(call, server, row, float(options.get("timeout") or 10))):
-            return failed
+        if row:  # wait until a majority has it
+            answers: list[bool | None] = []
+            server.execute(row, done := answers.append)
+            left = float(options.get("timeout") or 10)
+            while not answers and left > 0:
+                await self._sleep(ANSWER_POLL)
+                left -= ANSWER_POLL
+            if not answers:
+                server.hang_up(done)
+                return ALARM
+            if not answers[0]:
+                return call.fail("the server has ended")
         if operation is not None:
             told = [one.removeprefix(EXTERNAL_IDS) for one in server.rows() or () if one.startswith(EXTERNAL_IDS)]
             found = {"rows": [{"external_ids": ["map", json.loads((told or ["[]"])[-1])]}]}
             call.say(json.dumps([found if operation["op"] == "select" else {"count": 1}]) + "\n")
         return 0
 
-    async def _commit(self, call: Call, server: Process, row: str, left: float) -> int:
-        """Add a row, and wait until a majority has it; returns the exit code."""
-        answers: list[bool | None] = []
-        done = answers.append
-        server.execute(row, done)
-        while not answers and left > 0:
-            await self._sleep(ANSWER_POLL)
-            left -= ANSWER_POLL
-        if not answers:
-            server.hang_up(done)
-            return ALARM
-        return 0 if answers[0] else call.fail("the server has ended")
-
     # -- ovn-appctl -----------------------------------------------------------------------------------------------
 
     async def _appctl(self, call: Call) -> int:
-        words = [word for word in call.words if not re.fullmatch(r"--timeout=\d+", word)]
-        patience = next((float(word[10:]) for word in call.words if word.startswith("--timeout=")), 0.0)
-        target = ""
+        words, given = sorted(call.words, key=lambda word: not word.startswith("--timeout=")), dict[str, str]()
         while words and words[0].startswith("-"):
-            option = words.pop(0)
-            if option in ("-t", "--target") and words:
-                target = words.pop(0)
-            elif option.startswith("--target="):
-                target = option[9:]
-            elif option in ("-T", "--timeout") and words:
-                patience = float(words.pop(0))
-            elif re.fullmatch(r"-T\d+", option):
-                patience = float(option[2:])
-            elif option.startswith("-t"):
-                target = option[2:]
-            else:
-                return call.fail(f"unrecognized option '{option}'")
+            option = re.fullmatch(r"(-t|--target|-T|--timeout)=?(.*)", words[0])
+            if option is None or not (option[2] or words[1:]):
+                return call.fail(f"unrecognized option '{words[0]}'")
+            given[{"-t": "--target", "-T": "--timeout"}.get(option[1], option[1])] = option[2] or words[1]
+            del words[: 1 if option[2] else 2]
+        target, patience = given.get("--target", ""), float(given.get("--timeout", 0))
         other = self._other(call, target, words)
         if other is not None:
             return other
@@ -203,33 +197,25 @@ class Ovn:
             return 2, f'"{verb}" command requires {_COMMANDS[verb]} arguments'
         if rest[0] != database.schema and verb != "cluster/failure-test":
             return 2, "unknown cluster" if verb.startswith("cluster/") else "no database by that name"
-        match verb:
-            case "cluster/cid":
-                return 0, server.disk.cid or ""
-            case "cluster/sid":
-                return 0, server.disk.sid
-            case "ovsdb-server/get-db-storage-status":
-                return 0, "status: ok"
-            case "cluster/status":
-                status = self._cluster.status_text(database, self._machine.name)
-                return status.code, status.text
-        answer = self._done(server, verb, rest)
-        return answer.code, answer.text
-
-    def _done(self, server: Process, verb: str, rest: list[str]) -> CommandReply:
-        """What the server says to a command that changes something."""
-        match verb:
-            case "cluster/change-election-timer":
-                return server.change_election_timer(int(rest[1]) if rest[1].isdecimal() else 0)
-            case "cluster/kick":
-                return server.kick(rest[1])
-            case "cluster/leave":
-                return server.leave()
-            case "ovsdb-server/compact":
-                return server.compact()
-        if rest != ["transfer-leadership"]:
+        said = {"cluster/cid": server.disk.cid or "", "cluster/sid": server.disk.sid}
+        if verb in said or verb == "ovsdb-server/get-db-storage-status":
+            return 0, said.get(verb, "status: ok")
+        if verb == "cluster/status":
+            status = self._cluster.status_text(database, self._machine.name)
+            return status.code, status.text
+        if verb == "cluster/failure-test" and rest != ["transfer-leadership"]:
             raise Unknown(f"cluster/failure-test {' '.join(rest)}: not in this lab")
-        return server.transfer_leadership()
+        changes: dict[str, Callable[[], CommandReply]] = {
+            "cluster/change-election-timer": lambda: server.change_election_timer(
+                int(rest[1]) if rest[1].isdecimal() else 0
+            ),
+            "cluster/failure-test": server.transfer_leadership,
+            "cluster/kick": lambda: server.kick(rest[1]),
+            "cluster/leave": server.leave,
+            "ovsdb-server/compact": server.compact,
+        }
+        answer = changes[verb]()
+        return answer.code, answer.text
 
     # -- ovn-nbctl and ovn-sbctl ------------------------------------------------------------------------------------
 
@@ -238,8 +224,12 @@ class Ovn:
         options = dict(word[2:].partition("=")[::2] for word in call.words if word.startswith("--"))
         words = [word for word in call.words if not word.startswith("--")]
         where = options.get("db") or f"unix:/var/run/ovn/ovn{database}_db.sock"
-        server = self._server_at(database, where, anyone="no-leader-only" in options)
-        if server is None:
+        machines, every = [self._machine], self._cluster.machines
+        if not where.startswith("unix:"):
+            named = (every.at(re.sub(r"^\w+:|:\d+$", "", one).strip("[]")) for one in where.split(","))
+            machines = [one for one in named if one is not None and every.reachable(self._machine, one)]
+        servers = filter(None, (one.server(database) for one in machines))
+        if not any(not one.paused and (one.is_leader or "no-leader-only" in options) for one in servers):
             return call.fail(f"{where}: database connection failed ()")
         if words[:1] in (["get-connection"], ["get-ssl"]):
             call.say(f'read-write role="" ptcp:{database.client_port}:[::]\n' if words[0][4] == "c" else "")
@@ -263,18 +253,6 @@ class Ovn:
         else:
             raise Unknown(f"{call.name} {' '.join(words)}: not in this lab (show, get-connection and chassis-del are)")
         return 0
-
-    def _server_at(self, database: Database, where: str, *, anyone: bool) -> Process | None:
-        """The first of these servers that may be asked: the leader, unless ``anyone`` will do."""
-        machines = [self._machine]
-        if not where.startswith("unix:"):
-            hosts = [re.sub(r"^\w+:|:\d+$", "", one).strip("[]") for one in where.split(",")]
-            known = (self._cluster.machines.at(host) for host in hosts)
-            machines = [
-                one for one in known if one is not None and self._cluster.machines.reachable(self._machine, one)
-            ]
-        servers = [one.server(database) for one in machines]
-        return next((s for s in servers if s is not None and not s.paused and (s.is_leader or anyone)), None)
 
     def _known_chassis(self) -> list[tuple[str, str, str]]:
         """Name, host and address of each."""
@@ -379,17 +357,6 @@ def _make(call: Call, path: str, content: Content) -> None:
     if call.shell.files.is_file(path):
         raise NoFile(f"I/O error: {path}: create failed (File exists)")
     call.shell.files.write(path, content)
-
-
-def _asked_for(words: list[str]) -> tuple[Database | None, Object | None]:
-    """The database of an ovsdb-client's command, and its transaction's one operation, if it is about external_ids."""
-    schema, operation = words[2:], None
-    with suppress(ValueError, IndexError, TypeError):
-        if words[0] == "transact":
-            name, operation = json.loads(words[2])
-            schema = [name] if "external_ids" in words[2] and operation["op"] in ("select", "mutate") else []
-    known = words[:1] in (["restore"], ["transact"])
-    return next((db for db in DATABASES if known and schema == [db.schema]), None), operation
 
 
 def _asked(words: list[str], host: str, address: str) -> list[str]:

@@ -17,7 +17,7 @@ from harness.console.changes import Changes
 from harness.console.containers import SHELLS_OF_NODES, Containers, NotRunning
 from harness.console.files import Files, Mount, Tree
 from harness.console.objects import Objects
-from harness.console.quick.kubectl import Hooks, QuickKubectl
+from harness.console.quick.kubectl import QuickKubectl
 from harness.console.quick.words import Unsure
 from harness.console.shell import Call, Input, Program, Shell, Unknown, Watcher
 from harness.console.times import Over, PlayedTimes
@@ -33,11 +33,6 @@ ON_NODES = ("cp", "ls", "mv", "ovsdb-tool", "rm", "unlink")
 """What these do with the databases' files happens on the nodes on which a script is typed."""
 KNOWN = {"PATH": "/usr/bin:/bin", "USER": "root", "UID": "0", "EUID": "0", "HOSTNAME": "lab"}
 _OF_CLIENT = ("context", "kubeconfig", "namespace", "request-timeout")
-
-
-def script(name: str) -> str:
-    """A program that a lab has as a shell script."""
-    return shipped.files("harness.console").joinpath("programs", name).read_text(encoding="utf-8")
 
 
 def finish(work: Coroutine[Any, Any, int]) -> int:
@@ -62,8 +57,7 @@ class Prompt(Watcher):
         assert isinstance(changes.times, PlayedTimes), "no other clock goes on without an event loop"
         self.changes, self.cluster, self.times, self._namespace = changes, changes.cluster, changes.times, namespace
         self.containers = Containers(self.cluster, self.times, lambda: changes.call)
-        objects, hooks = Objects(self.cluster, self.times), Hooks(changes.note, changes.done)
-        self.quick = QuickKubectl(self.cluster, objects, self.containers, hooks, alone=True)
+        self.quick = QuickKubectl(changes, Objects(self.cluster, self.times), self.containers, alone=True)
         self._own, self._in_program = Tree(), False
         for folder in (HOME, *MADE):
             self._own.make_folder(folder)
@@ -121,7 +115,8 @@ class Prompt(Watcher):
     async def _script(self, call: Call) -> int:
         if call.name == "helm":
             self._remember(call, ["helm", *call.words])
-        text, inner = script(call.name).replace("kube-system", self.cluster.spec.namespace), call.shell.sub()
+        text = shipped.files("harness.console").joinpath("programs", call.name).read_text(encoding="utf-8")
+        text, inner = text.replace("kube-system", self.cluster.spec.namespace), call.shell.sub()
         inner.variables |= {"OVNSWAP_LAB_HERE": self.here[0], "OVNSWAP_LAB_CLOCK": "played"}
         before, self._in_program = self._in_program, True
         try:
@@ -206,7 +201,7 @@ class Prompt(Watcher):
             code = await self.containers.run(shell, call.words, call.streams)
         finally:
             if asked.number:
-                self.changes.done(asked)
+                self.changes.after_change(asked)
         return 126 if code is None else code
 
 

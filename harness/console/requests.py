@@ -16,13 +16,12 @@ import yaml
 
 from fake_kube import answers, ownership, patches, resources, selectors
 from fake_kube.answers import Refusal
+from fake_kube.objects import Object
 from fake_kube.resources import Resource
 from fake_kube.store import POLICIES, Change, Key, key_of
 from harness.console import schemas, tables
 from harness.console.objects import Objects
 from harness.console.quick import jsonpath
-
-Object = dict[str, Any]
 
 APPLY, POINTERS = "application/apply-patch+yaml", "application/json-patch+json"
 TABLE, METADATA = "as=Table", "as=PartialObjectMetadata"

@@ -14,17 +14,18 @@ import operator
 import re
 import tomllib
 from collections.abc import Callable, Iterator, Mapping
+from contextlib import suppress
 from dataclasses import dataclass, field
 from functools import cache
 from importlib.resources import files
 from typing import Any
 
 from fake_kube import answers, patches, resources
+from fake_kube.objects import Object
 from fake_kube.resources import Resource
 from fake_kube.store import POLICIES
 from harness.console import rules
 
-Object = dict[str, Any]
 Release = tuple[int, int]
 
 NEWEST = (1, 34)
@@ -47,7 +48,7 @@ _LIMITS: Mapping[str, tuple[type | tuple[type, ...], Callable[[Any, Any], object
     "maxLength": (str, lambda text, limit: len(text) <= limit, "be at most {} chars long"),
     "minItems": (list, lambda items, limit: len(items) >= limit, "have at least {} items"),
     "maxItems": (list, lambda items, limit: len(items) <= limit, "have at most {} items"),
-    "pattern": (str, lambda text, pattern: _matches(pattern, text), "match '{}'"),
+    "pattern": (str, lambda text, pattern: re.search(pattern, text), "match '{}'"),
 }
 """A word of a schema -> the values that it is about, whether one keeps it, and what one should do."""
 _NAMES = {"Namespace": "label", "Service": "label", "Event": "segment", "APIService": "segment", "IPAddress": "segment"}
@@ -168,8 +169,14 @@ class _Reader:
             else:
                 self.wrong.append(f'{at}: Invalid value: "{found}": {at} in body must be of type {types[0]}: "{found}"')
             return value
-        if is_go:
-            value = self._parsed(schema, value, at)
+        if is_go:  # some of its types are written as strings
+            pattern, why = _READABLE.get(schema.get("name", "")) or _READABLE.get(schema.get("format", ""), ("", ""))
+            if pattern and not re.fullmatch(pattern, value):
+                self.misread.append(f"{at}: {why}")
+            try:
+                value = rules.canonical(value) if schema.get("name") == "api.resource.Quantity" else value
+            except ValueError as error:
+                self.misread.append(str(error))
         if not is_go or not at.startswith("status"):  # whose fields are mostly not checked
             self.wrong += [f"{at}: {why}" for why in self._complaints(schema, value, at)]
         if isinstance(value, dict):
@@ -183,17 +190,6 @@ class _Reader:
             twice = (n for n, key in enumerate(keys) if key and key in keys[:n])
             self.wrong += [f'{at}[{n}].{schema["unique"]}: Duplicate value: "{keys[n]}"' for n in twice]
         return value
-
-    def _parsed(self, schema: Object, value: Any, at: str) -> Any:
-        """A value of one of Go's types that are written as strings."""
-        pattern, why = _READABLE.get(schema.get("name", "")) or _READABLE.get(schema.get("format", ""), ("", ""))
-        if pattern and not re.fullmatch(pattern, value):
-            self.misread.append(f"{at}: {why}")
-        try:
-            return rules.canonical(value) if schema.get("name") == "api.resource.Quantity" else value
-        except ValueError as error:
-            self.misread.append(str(error))
-            return value
 
     def _object(self, schema: Object, value: Object, at: str, old: Object) -> Object:
         known, others = schema.get("properties") or {}, schema.get("additionalProperties")
@@ -210,8 +206,10 @@ class _Reader:
                 self.unknown.append(begins + key)
             elif part is None and (one.get("nullable") or not one):
                 found[key] = None
-            elif part is not None and (self.defined or key not in known or not _is_left_out(one, part)):
-                found[key] = self.value(one, part, begins + key, old.get(key, _ABSENT))
+            elif part is not None:
+                empty = ("enum", "default") if part == "" else ("items", "additionalProperties") * (part in ([], {}))
+                if self.defined or key not in known or one.keys().isdisjoint(empty):  # else Go takes it for none
+                    found[key] = self.value(one, part, begins + key, old.get(key, _ABSENT))
         for key, one in known.items():
             if key not in found and "default" in one:
                 found[key] = self.value(one, one["default"], begins + key, old.get(key, _ABSENT))
@@ -233,25 +231,12 @@ class _Reader:
             yield f"Unsupported value: {rules.shown(value)}: supported values: {known}"
         for word in _LIMITS.keys() & schema.keys():
             kind, keeps, should = _LIMITS[word]
-            if isinstance(value, kind) and not keeps(value, schema[word]):
-                who = f"{at} in body should" if self.defined else "must"
-                yield f"Invalid value: {rules.shown(value)}: {who} {should.format(schema[word])}"
+            with suppress(re.error):  # Go has classes of characters that Python lacks
+                if isinstance(value, kind) and not keeps(value, schema[word]):
+                    who = f"{at} in body should" if self.defined else "must"
+                    yield f"Invalid value: {rules.shown(value)}: {who} {should.format(schema[word])}"
         texts = [(schema["text"], value)] if "text" in schema and value != "" else []
         if "keys" in schema:
             texts += [(schema["keys"], key) for key in value]
             texts += [(schema["values"], one) for one in value.values() if "values" in schema and isinstance(one, str)]
         yield from filter(None, (rules.misshapen(form, text) for form, text in texts))
-
-
-def _is_left_out(schema: Object, value: Any) -> bool:
-    """Whether Go takes the value of a field for none."""
-    if value == "":
-        return "enum" in schema or "default" in schema
-    return not value and ("items" in schema or "additionalProperties" in schema) and isinstance(value, list | dict)
-
-
-def _matches(pattern: str, text: str) -> bool:
-    try:
-        return re.search(pattern, text) is not None
-    except re.error:  # Go has classes that Python lacks
-        return True

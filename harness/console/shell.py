@@ -359,7 +359,11 @@ class Shell:
                 else:
                     self.last = await self._redirected(partial(method, node), streams, redirects)
                 if self.last and not self.tested and (kind in _SIMPLE or text[:2] == "((") and text[0] != "!":
-                    await self._failed(streams)
+                    if "ERR" in self.traps:
+                        with self._with(tested=True, last=self.last):
+                            await self.include(self.traps["ERR"], streams)
+                    if "e" in self.options:
+                        raise Ended(self.last)
             except Unset as unset:
                 streams.err(f"{self.name}: line {frame.line}: {unset}\n".encode())
                 self.last = self.watcher.fail(self, Ended(1))
@@ -370,15 +374,6 @@ class Shell:
                     raise
                 self.last = self.watcher.fail(self, error)
         return self.last
-
-    async def _failed(self, streams: Streams) -> None:
-        code = self.last
-        if "ERR" in self.traps:
-            with self._with(tested=True):
-                await self.include(self.traps["ERR"], streams)
-        self.last = code
-        if "e" in self.options:
-            raise Ended(code)
 
     async def _nothing(self, _node: Node, _streams: Streams) -> int:
         """``>file``"""

@@ -12,23 +12,21 @@ from fake_raft.file_records import NO_EID
 
 def show_log(content: bytes) -> str:
     """What it prints of a clustered database (3.1.0)."""
-    return "".join(
-        f"record {body.record}:\n{_shown({name: value for name, (value, _) in body.members.items()})}\n"
-        for body in scan(content)[0]
-    )
-
-
-def _shown(record: Mapping[str, Any]) -> str:
-    known = {name: value for name, value in record.items() if value != NO_EID}
-    lines = "".join(f" {label}: {form(known[name])}\n" for name, (label, form) in _FIELDS.items() if name in known)
-    data: tuple[Any, Any] = record.get("data") or record.get("prev_data") or (None, {})
-    schema, changes = data
-    if schema is not None:
-        told = f'"{schema["name"]}", version="{schema["version"]}", cksum="{schema.get("cksum", "")}"'
-        lines += f" {'prev_' if 'prev_data' in record else ''}schema: {told}\n"
-    if "_date" in changes:
-        lines += f" {datetime.fromtimestamp(changes['_date'] / 1000, UTC):%Y-%m-%d %H:%M:%S.%f}"[:-3]
-    return lines + (f' "{changes["_comment"]}"' if "_comment" in changes else "")
+    said = ""
+    for body in scan(content)[0]:
+        record: dict[str, Any] = {name: value for name, (value, _) in body.members.items() if value != NO_EID}
+        said += f"record {body.record}:\n"
+        said += "".join(
+            f" {label}: {form(record[name])}\n" for name, (label, form) in _FIELDS.items() if name in record
+        )
+        schema, changes = record.get("data") or record.get("prev_data") or (None, dict[str, Any]())
+        if schema is not None:
+            told = f'"{schema["name"]}", version="{schema["version"]}", cksum="{schema.get("cksum", "")}"'
+            said += f" {'prev_' if 'prev_data' in record else ''}schema: {told}\n"
+        if "_date" in changes:
+            said += f" {datetime.fromtimestamp(changes['_date'] / 1000, UTC):%Y-%m-%d %H:%M:%S.%f}"[:-3]
+        said += f' "{changes["_comment"]}"\n' if "_comment" in changes else "\n"
+    return said
 
 
 def _servers(found: Mapping[str, str]) -> str:

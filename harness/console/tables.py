@@ -3,17 +3,25 @@ pkg/printers/internalversion, and apimachinery's util/duration for ages)."""
 
 from __future__ import annotations
 
+import math
 from collections.abc import Callable, Mapping, Sequence
+from itertools import product
 from typing import Any, NamedTuple
 
 from fake_kube import selectors
+from fake_kube.objects import Object
 from harness.cluster.kube_objects import moment
 from harness.cluster.kube_objects import reason as pod_reason
 from harness.console.quick import jsonpath
 
-Object = dict[str, Any]
 NONE = "<none>"
 ROLE = "node-role.kubernetes.io/"
+_SECONDS = {"s": 1, "m": 60, "h": 3600, "d": 86400, "y": 365 * 86400}
+_AGES = (
+    *((120, "s"), (600, "ms"), (3 * 3600, "m"), (8 * 3600, "hm"), (48 * 3600, "h"), (8 * 86400, "dh")),
+    *((2 * _SECONDS["y"], "d"), (8 * _SECONDS["y"], "yd"), (math.inf, "y")),
+)
+"""Below so many seconds an age is written with these units."""
 
 
 class Column(NamedTuple):
@@ -27,41 +35,17 @@ class Column(NamedTuple):
 def duration(seconds: float) -> str:
     """apimachinery's HumanDuration."""
     whole = int(seconds)
-    minutes, hours, days = whole // 60, whole // 3600, whole // 86400
     if whole < 0:
         return "0s" if whole >= -1 else "<invalid>"
-    if whole < 120:
-        return f"{whole}s"
-    if minutes < 10:
-        return _two(minutes, "m", whole % 60, "s")
-    if minutes < 180:
-        return f"{minutes}m"
-    if hours < 8:
-        return _two(hours, "h", minutes % 60, "m")
-    if hours < 48:
-        return f"{hours}h"
-    if days < 8:
-        return _two(days, "d", hours % 24, "h")
-    if days < 730:
-        return f"{days}d"
-    return _two(days // 365, "y", days % 365, "d") if days < 365 * 8 else f"{days // 365}y"
-
-
-def _two(big: int, unit: str, small: int, other: str) -> str:
-    return f"{big}{unit}{small}{other}" if small else f"{big}{unit}"
-
-
-def _name(one: Object, _now: float) -> object:
-    return one["metadata"]["name"]
+    units = next(units for limit, units in _AGES if whole < limit)
+    big, rest = divmod(whole, _SECONDS[units[0]])
+    small = rest // _SECONDS[units[-1]]
+    return f"{big}{units[0]}" + f"{small}{units[-1]}" * bool(small)
 
 
 def _since(text: str | None, now: float) -> str:
     at = moment(text)
     return duration(now - at) if at is not None else "<unknown>"
-
-
-def _age(one: Object, now: float) -> object:
-    return _since(one["metadata"].get("creationTimestamp"), now)
 
 
 def _at(*path: str, otherwise: object = 0) -> Callable[[Object, float], object]:
@@ -80,19 +64,10 @@ def _pairs(labels: Mapping[str, str] | None) -> str:
     return ",".join(f"{key}={value}" for key, value in sorted((labels or {}).items())) or NONE
 
 
-# -- pods -------------------------------------------------------------------------------------------------------------
-
-
 def _pod_ready(one: Object, _now: float) -> object:
     states = one.get("status", {}).get("containerStatuses") or []
     ready = sum(bool(state.get("ready")) and "running" in state.get("state", {}) for state in states)
     return f"{ready}/{len(one['spec']['containers'])}"
-
-
-def _pod_status(one: Object, _now: float) -> object:
-    if one["metadata"].get("deletionTimestamp"):
-        return "Terminating"
-    return pod_reason(one) or "Running"
 
 
 def _restarts(one: Object, now: float) -> object:
@@ -101,9 +76,6 @@ def _restarts(one: Object, now: float) -> object:
     ended = [(state.get("lastState") or {}).get("terminated", {}).get("finishedAt") for state in states]
     last = max(filter(None, ended), default=None)
     return f"{count} ({_since(last, now)} ago)" if count and last else str(count)
-
-
-# -- nodes ------------------------------------------------------------------------------------------------------------
 
 
 def _node_status(one: Object, _now: float) -> object:
@@ -117,80 +89,22 @@ def _roles(one: Object, _now: float) -> object:
     return ",".join(sorted(key.removeprefix(ROLE) for key in labels if key.startswith(ROLE))) or NONE
 
 
-def _internal(one: Object, _now: float) -> object:
-    return next((a["address"] for a in one["status"].get("addresses", ()) if a["type"] == "InternalIP"), NONE)
-
-
-# -- workloads --------------------------------------------------------------------------------------------------------
-
-
-def _of_replicas(one: Object, _now: float) -> object:
-    return f"{one['status'].get('readyReplicas', 0)}/{one['spec'].get('replicas', 1)}"
-
-
-def _containers(field: str) -> Callable[[Object, float], object]:
-    def cell(one: Object, _now: float) -> object:
-        return ",".join(str(c.get(field, "")) for c in one["spec"]["template"]["spec"]["containers"])
-
-    return cell
-
-
-def _selector(one: Object, _now: float) -> object:
-    return selectors.written(one["spec"]["selector"])
-
-
-def _node_selector(one: Object, _now: float) -> object:
-    return _pairs(one["spec"]["template"]["spec"].get("nodeSelector"))
-
-
-IMAGES = (
-    Column("Containers", _containers("name"), True),
-    Column("Images", _containers("image"), True),
-    Column("Selector", _selector, True),
-)
-
-
-# -- others -----------------------------------------------------------------------------------------------------------
-
-
-def _last_seen(one: Object, now: float) -> object:
-    return _since(one.get("lastTimestamp") or one.get("eventTime"), now)
-
-
-def _about(one: Object, _now: float) -> object:
-    return f"{one['involvedObject']['kind'].lower()}/{one['involvedObject']['name']}"
-
-
 def _ports(one: Object, _now: float) -> object:
     forms = ((port, "{port}:{nodePort}" if "nodePort" in port else "{port}") for port in one["spec"].get("ports", ()))
     return ",".join(f"{form}/{{protocol}}".format(**port) for port, form in forms) or NONE
 
 
-def _ends(one: Object, _now: float) -> object:
-    return ",".join(address for end in one.get("endpoints") or [] for address in end["addresses"]) or "<unset>"
-
-
 def _old_ends(one: Object, _now: float) -> object:
-    parts = one.get("subsets") or []
-    found = [
-        f"{a['ip']}:{port['port']}"
-        for part in parts
-        for a in part.get("addresses", ())
-        for port in part.get("ports", ())
-    ]
-    return ",".join(found) or NONE
-
-
-def _count(field: str) -> Callable[[Object, float], object]:
-    return lambda one, _now: len(one.get(field) or {})
+    parts = (product(part.get("addresses", ()), part.get("ports", ())) for part in one.get("subsets") or ())
+    return ",".join(f"{address['ip']}:{port['port']}" for part in parts for address, port in part) or NONE
 
 
 def _path(name: str, path: str, otherwise: str = "", *, wide: bool = False, is_date: bool = False) -> Column:
-    """A column with what kubectl's jsonpath finds."""
+    """A column with what kubectl's jsonpath finds; a list ends without its last comma."""
 
     def cell(one: Object, now: float) -> object:
         try:
-            found = jsonpath.find(path, one)
+            found = jsonpath.find(path, one).removesuffix(",")
         except (LookupError, TypeError):
             found = ""
         return _since(found, now) if found and is_date else found or otherwise
@@ -198,7 +112,17 @@ def _path(name: str, path: str, otherwise: str = "", *, wide: bool = False, is_d
     return Column(name, cell, wide)
 
 
-NAME, AGE = Column("Name", _name), Column("Age", _age)
+NAME, AGE = (
+    Column("Name", _at("metadata", "name")),
+    _path("Age", "{.metadata.creationTimestamp}", "<unknown>", is_date=True),
+)
+READY = Column("Ready", lambda one, _: f"{one['status'].get('readyReplicas', 0)}/{one['spec'].get('replicas', 1)}")
+DATA = Column("Data", lambda one, _: len(one.get("data") or {}))
+IMAGES = (
+    _path("Containers", "{range .spec.template.spec.containers[*]}{.name},{end}", wide=True),
+    _path("Images", "{range .spec.template.spec.containers[*]}{.image},{end}", wide=True),
+    Column("Selector", lambda one, _: selectors.written(one["spec"]["selector"]), True),
+)
 BINDING = (
     NAME,
     _path("Role", "{.roleRef.kind}/{.roleRef.name}"),
@@ -211,13 +135,16 @@ COLUMNS: Mapping[str, Sequence[Column]] = {
     "Pod": (
         NAME,
         Column("Ready", _pod_ready),
-        Column("Status", _pod_status),
+        Column(
+            "Status",
+            lambda one, _: "Terminating" if one["metadata"].get("deletionTimestamp") else pod_reason(one) or "Running",
+        ),
         Column("Restarts", _restarts),
         AGE,
         Column("IP", _at("status", "podIP", otherwise=NONE), True),
         Column("Node", _at("spec", "nodeName", otherwise=NONE), True),
         Column("Nominated Node", _at("status", "nominatedNodeName", otherwise=NONE), True),
-        Column("Readiness Gates", lambda _one, _now: NONE, True),
+        Column("Readiness Gates", lambda *_: NONE, True),
     ),
     "Node": (
         NAME,
@@ -225,15 +152,15 @@ COLUMNS: Mapping[str, Sequence[Column]] = {
         Column("Roles", _roles),
         AGE,
         Column("Version", _at("status", "nodeInfo", "kubeletVersion", otherwise="")),
-        Column("Internal-IP", _internal, True),
-        Column("External-IP", lambda _one, _now: NONE, True),
+        _path("Internal-IP", "{.status.addresses[?(@.type=='InternalIP')].address}", NONE, wide=True),
+        Column("External-IP", lambda *_: NONE, True),
         Column("OS-Image", _at("status", "nodeInfo", "osImage"), True),
         Column("Kernel-Version", _at("status", "nodeInfo", "kernelVersion"), True),
         Column("Container-Runtime", _at("status", "nodeInfo", "containerRuntimeVersion"), True),
     ),
     "Deployment": (
         NAME,
-        Column("Ready", _of_replicas),
+        READY,
         Column("Up-to-date", _at("status", "updatedReplicas")),
         Column("Available", _at("status", "availableReplicas")),
         AGE,
@@ -246,7 +173,7 @@ COLUMNS: Mapping[str, Sequence[Column]] = {
         Column("Ready", _at("status", "numberReady")),
         Column("Up-to-date", _at("status", "updatedNumberScheduled")),
         Column("Available", _at("status", "numberAvailable")),
-        Column("Node Selector", _node_selector),
+        Column("Node Selector", lambda one, _: _pairs(one["spec"]["template"]["spec"].get("nodeSelector"))),
         AGE,
         *IMAGES,
     ),
@@ -259,46 +186,46 @@ COLUMNS: Mapping[str, Sequence[Column]] = {
         *IMAGES,
     ),
     "Event": (
-        Column("Last Seen", _last_seen),
+        Column("Last Seen", lambda one, now: _since(one.get("lastTimestamp") or one.get("eventTime"), now)),
         Column("Type", _at("type")),
         Column("Reason", _at("reason")),
-        Column("Object", _about),
+        Column("Object", lambda one, _: f"{one['involvedObject']['kind'].lower()}/{one['involvedObject']['name']}"),
         Column("Message", _at("message")),
     ),
     "Service": (
         NAME,
         Column("Type", _at("spec", "type", otherwise="ClusterIP")),
         Column("Cluster-IP", _at("spec", "clusterIP", otherwise=NONE)),
-        Column("External-IP", lambda _one, _now: NONE),
+        Column("External-IP", lambda *_: NONE),
         Column("Port(s)", _ports),
         AGE,
-        Column("Selector", lambda one, _now: _pairs(one["spec"].get("selector")), True),
+        Column("Selector", lambda one, _: _pairs(one["spec"].get("selector")), True),
     ),
     "EndpointSlice": (
         NAME,
         Column("AddressType", _at("addressType")),
-        Column("Ports", lambda one, _now: ",".join(str(port["port"]) for port in one.get("ports") or [])),
-        Column("Endpoints", _ends),
+        _path("Ports", "{range .ports[*]}{.port},{end}"),
+        _path("Endpoints", "{range .endpoints[*].addresses[*]}{@},{end}", "<unset>"),
         AGE,
     ),
     "Endpoints": (NAME, Column("Endpoints", _old_ends), AGE),
     "Namespace": (NAME, Column("Status", _at("status", "phase", otherwise="Active")), AGE),
-    "ConfigMap": (NAME, Column("Data", _count("data")), AGE),
-    "Secret": (NAME, Column("Type", _at("type", otherwise="Opaque")), Column("Data", _count("data")), AGE),
+    "ConfigMap": (NAME, DATA, AGE),
+    "Secret": (NAME, Column("Type", _at("type", otherwise="Opaque")), DATA, AGE),
     "Lease": (NAME, Column("Holder", _at("spec", "holderIdentity", otherwise="")), AGE),
     **dict.fromkeys(("RoleBinding", "ClusterRoleBinding"), BINDING),
     **dict.fromkeys(
         ("Role", "ClusterRole", "CustomResourceDefinition"),
         (NAME, _path("Created At", "{.metadata.creationTimestamp}")),
     ),
-    "ServiceAccount": (NAME, Column("Secrets", _count("secrets")), AGE),
-    "StatefulSet": (NAME, Column("Ready", _of_replicas), AGE, *IMAGES[:2]),
+    "ServiceAccount": (NAME, Column("Secrets", lambda one, _: len(one.get("secrets") or ())), AGE),
+    "StatefulSet": (NAME, READY, AGE, *IMAGES[:2]),
     "CronJob": (
         NAME,
         _path("Schedule", "{.spec.schedule}"),
         _path("Timezone", "{.spec.timeZone}", NONE),
-        Column("Suspend", lambda one, _now: str(one["spec"]["suspend"])),
-        Column("Active", lambda one, _now: len(one["status"].get("active", ()))),
+        Column("Suspend", lambda one, _: str(one["spec"]["suspend"])),
+        Column("Active", lambda one, _: len(one["status"].get("active", ()))),
         _path("Last Schedule", "{.status.lastScheduleTime}", NONE, is_date=True),
         AGE,
     ),
@@ -317,12 +244,7 @@ COLUMNS: Mapping[str, Sequence[Column]] = {
     ),
     "ControllerRevision": (
         NAME,
-        Column(
-            "Controller",
-            lambda one, _now: (
-                "{kind}/{name}".format(**one["metadata"]["ownerReferences"][0]).lower().replace("/", ".apps/")
-            ),
-        ),
+        _path("Controller", "daemonset.apps/{.metadata.ownerReferences[0].name}"),
         Column("Revision", _at("revision")),
         AGE,
     ),

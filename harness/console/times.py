@@ -11,8 +11,6 @@ import math
 import time
 from bisect import bisect_right
 from collections.abc import Callable
-from datetime import UTC, datetime
-from functools import lru_cache
 from typing import Any
 
 from harness.console.cluster import LabCluster
@@ -140,7 +138,7 @@ class Times:
 
     def stamp(self, at: float) -> str:
         """That as the API writes it: RFC 3339, in whole seconds."""
-        return _written(int(self.wall_of(at)))
+        return time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(int(self.wall_of(at))))
 
     def now(self) -> float:
         """The clock of people, in seconds since 1970."""
@@ -183,8 +181,3 @@ class PlayedTimes(Times):
         self._run(0 if self.frozen else min(seconds, left), seconds)
         if seconds >= left or self.stopped():
             raise Over
-
-
-@lru_cache(maxsize=4096)
-def _written(seconds: int) -> str:
-    return datetime.fromtimestamp(seconds, UTC).strftime("%Y-%m-%dT%H:%M:%SZ")

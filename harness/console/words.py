@@ -75,20 +75,18 @@ class Words:
         for node in nodes:
             for text in islice(_braces(await self.marked(node)), MOST):
                 self._shell.spend(len(text) + 200 * text.count(_GAP))
-                found += [word for field in text.split(_GAP) if field for word in self._files(field)]
+                for field in filter(None, text.split(_GAP)):
+                    folder, name = posixpath.split(field)
+                    files, folder, names = self._shell.files, shown(folder), list[str]()
+                    if re.search(r"[*?]|\[[^]]{1,9}\]", name) and '"' not in name and files.is_folder(folder or "."):
+                        there = (one for one in files.names(folder or ".") if one[0] != "." or name[0] == ".")
+                        names = [posixpath.join(folder, one) for one in there if re.fullmatch(pattern(name), one)]
+                    found += names or [shown(field)]
         return found
 
     async def text(self, node: Node | None) -> str:
         """A word as one string, as in an assignment."""
         return shown(await self.marked(node, quoted=True)) if node is not None else ""
-
-    def _files(self, field: str) -> list[str]:
-        folder, name = posixpath.split(field)
-        files, folder = self._shell.files, shown(folder)
-        if not re.search(r"[*?]|\[[^]]{1,9}\]", name) or '"' in name or not files.is_folder(folder or "."):
-            return [shown(field)]
-        names = (one for one in files.names(folder or ".") if one[0] != "." or name[0] == ".")
-        return [posixpath.join(folder, one) for one in names if re.fullmatch(pattern(name), one)] or [shown(field)]
 
     async def marked(self, node: Node, *, quoted: bool = False, splits: bool = True) -> str:
         text, kind = grammar.source(node), node.type

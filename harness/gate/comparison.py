@@ -17,25 +17,19 @@ WITHOUT_MORE = 0.0
 def compared(new: GateResult, old: GateResult) -> GateResult:
     """``new`` with a list of what is worse than in ``old``. Only clusters that both were tried on are compared."""
     new.base, new.base_figures = old.subject.label, old.figures
-    new.worse = tuple(_worse(new.figures, old.figures))
+    mine, theirs, worse = new.figures, old.figures, list[str]()
+    if mine.survived < theirs.survived - SURVIVED_LESS:
+        worse.append(f"survives {mine.survived:.1f} % of the runs, {theirs.survived:.1f} % before")
+    for words, now, before, more in (
+        ("writes stop for", mine.stall, theirs.stall, STALL_MORE),
+        ("tolerates nothing for", _tolerating_nothing(mine), _tolerating_nothing(theirs), AT_ZERO_MORE),
+        ("has no majority for", mine.without, theirs.without, WITHOUT_MORE),
+    ):
+        grown = max((shape for shape in now if shape in before), key=lambda one: now[one] - before[one], default=None)
+        if grown is not None and now[grown] > before[grown] + more:
+            worse.append(f"{words} {now[grown]:.0f} s, {before[grown]:.0f} s before ({grown})")
+    new.worse = tuple(worse)
     return new
-
-
-def _worse(new: Figures, old: Figures) -> list[str]:
-    found = []
-    if new.survived < old.survived - SURVIVED_LESS:
-        found.append(f"survives {new.survived:.1f} % of the runs, {old.survived:.1f} % before")
-    kinds = (
-        ("writes stop for", new.stall, old.stall, STALL_MORE),
-        ("tolerates nothing for", _tolerating_nothing(new), _tolerating_nothing(old), AT_ZERO_MORE),
-        ("has no majority for", new.without, old.without, WITHOUT_MORE),
-    )
-    for words, mine, theirs, more in kinds:
-        both = [shape for shape in mine if shape in theirs]
-        grown = max(both, key=lambda shape: mine[shape] - theirs[shape], default=None)
-        if grown is not None and mine[grown] > theirs[grown] + more:
-            found.append(f"{words} {mine[grown]:.0f} s, {theirs[grown]:.0f} s before ({grown})")
-    return found
 
 
 def _tolerating_nothing(figures: Figures) -> dict[str, float]:

@@ -5,11 +5,11 @@ Every stage goes through the clusters in turn, so that one that is cut off is a 
 
 from __future__ import annotations
 
-from collections import Counter
+from collections import Counter, deque
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
-from itertools import islice
+from itertools import chain, islice
 
 from harness.cluster import Versions
 from harness.cluster.preflight import INTEGRITY_CHECK_RELEASES
@@ -142,19 +142,12 @@ def _places(case: Case) -> list[single_faults.Place]:
 
 def in_turn(of: Callable[[ClusterVariant], Iterable[Tried]], chosen: Sequence[ClusterVariant]) -> Iterator[Tried]:
     """One case of each cluster in turn. The cases of a cluster are made when its turn comes."""
-    waiting: list[Iterator[Tried]] = []
-    for shape in chosen:
-        made = iter(of(shape))
-        yield from islice(made, 1)
-        waiting.append(made)
+    waiting = deque(chain.from_iterable(map(of, [shape])) for shape in chosen)
     while waiting:
-        left = []
-        for made in waiting:
-            one = next(made, None)
-            if one is not None:
-                yield one
-                left.append(made)
-        waiting = left
+        made = waiting.popleft()
+        for one in islice(made, 1):
+            yield one
+            waiting.append(made)
 
 
 def fits(

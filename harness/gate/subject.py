@@ -98,23 +98,20 @@ class Subject:
     def shapes(self, profiles: Sequence[Versions] = PROFILES) -> list[ClusterVariant]:
         """The clusters that it is tried on. A runbook that is written for one node of one cluster has only that one,
         led by the first of NODE_IPS and by another member."""
-        if not self.own:
-            usual = cluster_variants(self.verb, self.sizes, profiles, self.base)
-            return [self._named(shape) for shape in usual]
         found: list[ClusterVariant] = []
+        if not self.own:
+            for shape in cluster_variants(self.verb, self.sizes, profiles, self.base):
+                found.append(shape)
+                if self.example is not None and self.example.spec.members == shape.members:
+                    named = replace(shape, base=self.example.spec)  # the file's own nodes, if its node has that part
+                    if shape.part == NEW or part(self.example.node, self.view(named)) == shape.part:
+                        found[-1] = named
+            return found
         for other_member_leads in (False, True)[: self.base.members]:
             shape = ClusterVariant(self.base.members, NEW, other_member_leads, profiles[0], base=self.base)
             found.append(shape if self.verb == "add" else replace(shape, part=part(self.node, self.view(shape))))
         more = [replace(found[row % len(found)], versions=versions) for row, versions in enumerate(profiles[1:], 1)]
         return [*found, *more]
-
-    def _named(self, shape: ClusterVariant) -> ClusterVariant:
-        """``shape`` with the nodes that the file names, if its own node has that part there."""
-        one = self.example
-        if one is None or one.spec.members != shape.members:
-            return shape
-        theirs = replace(shape, base=one.spec)
-        return theirs if shape.part == NEW or part(one.node, self.view(theirs)) == shape.part else shape
 
     def case(self, shape: ClusterVariant, seed: int | None = None, pace: float = 0.0) -> Case:
         """The procedure on that cluster. Raises :class:`BadInput` if it does not fit there."""

@@ -7,14 +7,13 @@ import json
 import os
 from collections.abc import Iterator, Sequence
 from itertools import product
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 from fake_kube import answers, selectors
 from fake_kube.answers import Refusal
+from fake_kube.objects import Object
 from fake_kube.resources import Resource
 from fake_kube.store import Store
-
-Object = dict[str, Any]
 
 RBAC = "rbac.authorization.k8s.io"
 MASTERS, KNOWN = "system:masters", "system:authenticated"

@@ -95,7 +95,15 @@ def pod_of(objects: Sequence[Object], program: str, namespace: str) -> Controlle
         content |= {key: text.encode() for key, text in (one.get(plain) or {}).items()}
         data[one["kind"], one["metadata"]["name"]] = content
     own = {"metadata.namespace": meta["namespace"], "metadata.name": meta["name"], "spec.serviceAccountName": account}
-    variables = dict(_variables(container, data, own))
+    variables = dict[str, str]()
+    for source in container.get("envFrom") or ():
+        for _, found in _named(source, "Ref", data):
+            variables |= {source.get("prefix", "") + key: one.decode(errors="replace") for key, one in found.items()}
+    for one in container.get("env") or ():
+        source = one.get("valueFrom") or {}
+        variables[one["name"]] = one.get("value") or own.get((source.get("fieldRef") or {}).get("fieldPath", ""), "")
+        for reference, found in _named(source, "KeyRef", data):
+            variables[one["name"]] = found.get(reference["key"], b"").decode(errors="replace")
     return ControllerPod(meta["namespace"], account if bound else "", variables, dict(_files(spec, container, data)))
 
 
@@ -108,18 +116,6 @@ def _named(source: Object, suffix: str, data: Data) -> Iterator[tuple[Object, Ma
     for name, kind in (("secret", "Secret"), ("configMap", "ConfigMap")):
         if reference := source.get(name + suffix):
             yield reference, data.get((kind, reference.get("secretName") or reference.get("name", "")), {})
-
-
-def _variables(container: Object, data: Data, own: Mapping[str, str]) -> Iterator[tuple[str, str]]:
-    for source in container.get("envFrom") or ():
-        for _, content in _named(source, "Ref", data):
-            yield from ((source.get("prefix", "") + key, one.decode(errors="replace")) for key, one in content.items())
-    for variable in container.get("env") or ():
-        source = variable.get("valueFrom") or {}
-        value = variable.get("value") or own.get((source.get("fieldRef") or {}).get("fieldPath", ""), "")
-        for reference, content in _named(source, "KeyRef", data):
-            value = content.get(reference["key"], b"").decode(errors="replace")
-        yield variable["name"], value
 
 
 def _files(spec: Object, container: Object, data: Data) -> Iterator[tuple[str, bytes]]:

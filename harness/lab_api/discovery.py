@@ -4,16 +4,14 @@ these documents clients check and merge what they apply, and ``kubectl explain``
 from __future__ import annotations
 
 import json
-from collections.abc import Callable, Iterable, Iterator
-from typing import Any
+from collections.abc import Callable, Iterable
 
 from fake_kube import patches
+from fake_kube.objects import Object
 from fake_kube.resources import Resource
 from harness.console import schemas
 from harness.console.objects import Objects
 from harness.console.requests import APPLY, POINTERS
-
-Object = dict[str, Any]
 
 PARAMETERS = ("dryRun", "fieldManager", "fieldValidation", "force")
 """kubectl looks for them before it sends them."""
@@ -42,7 +40,21 @@ def answer(objects: Objects, words: list[str]) -> Object | None:
                 return {"kind": "APIGroupList", "apiVersion": "v1", "groups": [*groups.values()]}
             return {"kind": "APIGroup", "apiVersion": "v1", **groups[named[0]]} if named[0] in groups else None
         case ["api", _] | ["apis", _, _] if found := [one for one in known if one.root.split("/")[1:] == words]:
-            lines = sorted((line for one in found for line in _lines(one)), key=lambda line: line["name"])
+            lines = list[Object]()
+            for one in found:
+                line = {"name": one.name, "singularName": one.kind.lower(), "namespaced": one.namespaced}
+                more = {"shortNames": one.short, "categories": ("all",) * one.everywhere}
+                lines.append(
+                    {**line, "kind": one.kind, "verbs": one.verbs} | {key: more[key] for key in more if more[key]}
+                )
+                for part, (kind, verbs) in one.parts.items():
+                    own = {"name": f"{one.name}/{part}", "singularName": "", "kind": kind or one.kind, "verbs": verbs}
+                    lines.append(
+                        line
+                        | own
+                        | ({"group": GROUPS_OF_PARTS[kind], "version": "v1"} if kind in GROUPS_OF_PARTS else {})
+                    )
+            lines.sort(key=lambda line: line["name"])
             return {"kind": "APIResourceList", "apiVersion": "v1", "groupVersion": found[0].api, "resources": lines}
         case ["openapi", "v2"]:
             return version_2(objects)
@@ -51,22 +63,6 @@ def answer(objects: Objects, words: list[str]) -> Object | None:
         case ["openapi", "v3", *path]:
             return version_3(objects, "/".join(["", *path]))
     return None
-
-
-def _lines(one: Resource) -> Iterator[Object]:
-    line = {"name": one.name, "singularName": one.kind.lower(), "namespaced": one.namespaced, "kind": one.kind}
-    more = ({"shortNames": one.short} if one.short else {}) | ({"categories": ("all",)} if one.everywhere else {})
-    yield {**line, "verbs": one.verbs, **more}
-    for part, (kind, verbs) in one.parts.items():
-        group = {"group": GROUPS_OF_PARTS[kind], "version": "v1"} if kind in GROUPS_OF_PARTS else {}
-        yield {
-            **line,
-            "name": f"{one.name}/{part}",
-            "singularName": "",
-            "kind": kind or one.kind,
-            "verbs": verbs,
-            **group,
-        }
 
 
 def version_3(objects: Objects, root: str) -> Object | None:
@@ -80,7 +76,7 @@ def version_3(objects: Objects, root: str) -> Object | None:
         words = [{"name": name, "in": "query", "schema": {"type": "string"}} for name in PARAMETERS]
         return {"parameters": words, "requestBody": {"content": {kind: {} for kind in kinds}}}
 
-    types = {"schemas": _types(objects, found, "#/components/schemas/", lambda schema: schema)}
+    types = {"schemas": _types(objects, found, older=False)}
     return {"openapi": "3.0.0", "info": _INFO, "paths": _paths(found, patch), "components": types}
 
 
@@ -88,7 +84,7 @@ def version_2(objects: Objects) -> Object:
     """The one document that kubectl asks for up to 1.26, and Helm."""
     words = [{"name": name, "in": "query", "type": "string"} for name in PARAMETERS]
     paths = _paths(objects.resources, lambda _one: {"parameters": words})
-    types = _types(objects, objects.resources, "#/definitions/", _older)
+    types = _types(objects, objects.resources, older=True)
     return {"swagger": "2.0", "info": _INFO, "paths": paths, "definitions": types}
 
 
@@ -105,8 +101,9 @@ def _paths(known: Iterable[Resource], patch: Callable[[Resource], Object]) -> Ob
     }
 
 
-def _types(objects: Objects, known: Iterable[Resource], prefix: str, changed: Callable[[Object], Object]) -> Object:
-    """The types of these resources and all that they refer to, each part ``changed``."""
+def _types(objects: Objects, known: Iterable[Resource], *, older: bool) -> Object:
+    """The types of these resources and all that they refer to. ``older``: for OpenAPI 2, which has no choice of types
+    and no open objects (apiextensions, pkg/controller/openapi/v2)."""
     recorded, found = schemas.recorded(objects.release), dict[str, Object]()
 
     def written(schema: Object) -> Object:
@@ -114,11 +111,17 @@ def _types(objects: Objects, known: Iterable[Resource], prefix: str, changed: Ca
         if name and name not in found:
             found[name] = {}  # it may refer to itself
             found[name] = written(recorded["types"][name])
-        new = {key: part for key, part in changed(schema).items() if key != "default" or part != {}}
+        new = {key: part for key, part in schema.items() if key != "default" or part != {}}
+        if older and (schema.get("x-kubernetes-preserve-unknown-fields") or schema.get("nullable")):
+            new = {}
+        elif older:
+            kept = ("type", "required", "items", "properties", "additionalProperties")
+            new = {key: part for key, part in new.items() if key in kept or key.startswith("x-kubernetes-patch")}
+            new |= {"type": "string"} if "oneOf" in schema and "type" not in schema else {}
         new |= {key: written(new[key]) for key in ("additionalProperties", "items") if isinstance(new.get(key), dict)}
         if "properties" in new:
             new["properties"] = {key: written(one) for key, one in new["properties"].items()}
-        return new | ({"$ref": prefix + name} if name else {})
+        return new | ({"$ref": f"#/{'definitions' if older else 'components/schemas'}/{name}"} if name else {})
 
     for one in known:
         version = objects.definition(one)
@@ -136,24 +139,16 @@ def _types(objects: Objects, known: Iterable[Resource], prefix: str, changed: Ca
     return found
 
 
-def _older(schema: Object) -> Object:
-    """OpenAPI 2 has no choice of types and no open objects (apiextensions, pkg/controller/openapi/v2)."""
-    if schema.get("x-kubernetes-preserve-unknown-fields") or schema.get("nullable"):
-        return {}
-    kept = ("type", "required", "items", "properties", "additionalProperties")
-    found = {key: part for key, part in schema.items() if key in kept or key.startswith("x-kubernetes-patch")}
-    return found | ({"type": "string"} if "oneOf" in schema and "type" not in schema else {})
-
-
 # -- version 2 as protocol buffers (google/gnostic-models, openapiv2/OpenAPIv2.proto) ----------------------------------
 
 
 def packed(objects: Objects) -> bytes:
     """What :func:`version_2` gives, as clients in Go ask for it."""
     document = version_2(objects)
-    paths = _named_parts(
-        2, {path: _field(8, _operation(one["patch"])) for path, one in document["paths"].items() if "patch" in one}
-    )
+    words = (_field(3, _field(2, "query") + _field(4, name)) for name in PARAMETERS)
+    asked = b"".join(_field(8, _field(1, _field(2, one))) for one in words)
+    patched = {path: one["patch"] for path, one in document["paths"].items() if "patch" in one}
+    paths = _named_parts(2, {path: _field(8, asked + _extensions(13, one)) for path, one in patched.items()})
     types = _named_parts(1, {name: _schema(one) for name, one in document["definitions"].items()})
     return _field(1, "2.0") + _field(2, _field(1, _INFO["title"])) + _field(8, paths) + _field(9, types)
 
@@ -174,11 +169,6 @@ def _extensions(number: int, item: Object) -> bytes:
     return _named_parts(
         number, {key: _field(2, json.dumps(part)) for key, part in item.items() if key.startswith("x-")}
     )
-
-
-def _operation(operation: Object) -> bytes:
-    words = (_field(3, _field(2, "query") + _field(4, one["name"])) for one in operation["parameters"])
-    return b"".join(_field(8, _field(1, _field(2, one))) for one in words) + _extensions(13, operation)
 
 
 def _schema(schema: Object) -> bytes:

@@ -52,21 +52,19 @@ def read(text: str, source: str) -> dict[str, Event]:
         data = tomllib.loads(text)
     except tomllib.TOMLDecodeError as error:
         raise BadInput(f"{source} is no TOML: {error}", todo=f"begin with a copy of {OURS}") from None
-    return {name: _event(f"{source}: [{name}]", one) for name, one in data.items()}
-
-
-def _event(place: str, data: Any) -> Event:
-    written = data.get("steps") if isinstance(data, dict) else None
-    if not isinstance(written, list) or not written:
-        raise BadInput(f"{place} has no steps", todo='steps = ["stop leader", "wait 60", "start leader"]')
-    steps = []
-    for one in written:
-        act, _, what = str(one).partition(" ")
-        if not _STEP.fullmatch(str(one)):
+    events = dict[str, Event]()
+    for name, event in data.items():
+        written = event.get("steps") if isinstance(event, dict) else None
+        if not isinstance(written, list) or not written:
+            raise BadInput(
+                f"{source}: [{name}] has no steps", todo='steps = ["stop leader", "wait 60", "start leader"]'
+            )
+        for one in (one for one in written if not _STEP.fullmatch(str(one))):
             todo = f"{', '.join(ACTS)} with a node, or wait SECONDS; label NODE KEY=VALUE, taint NODE KEY:NoSchedule"
-            raise BadInput(f"{place}: {one!r} is no step", todo=todo)
-        steps.append((act, what))
-    return Event(str(data.get("says", "")), data.get("each") == "member", tuple(steps))
+            raise BadInput(f"{source}: [{name}]: {one!r} is no step", todo=todo)
+        steps = tuple(one.partition(" ")[::2] for one in written)
+        events[name] = Event(str(event.get("says", "")), event.get("each") == "member", steps)
+    return events
 
 
 def leaves_majority(event: Event, members: int) -> bool:
@@ -128,8 +126,9 @@ class Infrastructure:
                 role, *more = what.split()
                 try:
                     yield from self._do(act, nodes.get(role, role), *more)
-                except OvnswapError as error:  # somebody else was there first
-                    self._note(f"{act} {nodes.get(role, role)}: {error.seen}")
+                except (OvnswapError, Refusal) as error:  # somebody else was there first
+                    seen = error.status["message"] if isinstance(error, Refusal) else error.seen
+                    self._note(f"{act} {nodes.get(role, role)}: {seen}")
 
     def _rounds(self, event: Event) -> list[dict[str, str]]:
         """For each round of the steps, the machine behind each role. Raises :class:`BadInput` if one is missing."""
@@ -170,7 +169,12 @@ class Infrastructure:
                 key, given, value = more.partition("=")
                 lab.label_node(node, key if given else key[:-1], value if given else None)
             case "taint":
-                self._taint(node, more)
+                pair, _, effect = more.partition(":")
+                key, _, value = pair.partition("=") if effect else (pair[:-1], "", "")
+                before = lab.kube.store.get("Node", "", node)["spec"].get("taints") or ()
+                taints = [one for one in before if one["key"] != key]
+                taints += [{"key": key, "effect": effect, **({"value": value} if value else {})}] if effect else []
+                lab.kube.store.patch("Node", "", node, {"spec": {"taints": taints or None}}, how=patches.MERGE)
             case "label":
                 lab.label_node(node, CONTROL_PLANE, "")
                 lab.label_node(node, *lab.spec.label)
@@ -181,17 +185,6 @@ class Infrastructure:
                 yield from self._until(lambda: not [*map(self._evict, set(evicted) & set(self._pods(node)))], DRAINS)
             case "delete":
                 self._nodes.delete_node(node)
-
-    def _taint(self, node: str, typed: str) -> None:
-        pair, _, effect = typed.partition(":")
-        key, _, value = pair.partition("=") if effect else (pair[:-1], "", "")
-        store = self._cluster.kube.store
-        try:
-            taints = [one for one in store.get("Node", "", node)["spec"].get("taints") or () if one["key"] != key]
-            taints += [{"key": key, "effect": effect, **({"value": value} if value else {})}] if effect else []
-            store.patch("Node", "", node, {"spec": {"taints": taints or None}}, how=patches.MERGE)
-        except Refusal as refusal:
-            raise OvnswapError(refusal.status["message"]) from None
 
     def _pods(self, node: str) -> list[str]:
         """The pods on a node that ``kubectl drain --ignore-daemonsets`` evicts, or waits for."""

@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 import threading
-from collections.abc import Iterator, Mapping
+from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from typing import Any
 
-from harness.cluster import CENTRAL, DATABASES, ClusterView, Workload, health, run_record
+from harness.cluster import CENTRAL, DATABASES, health, run_record
 from harness.cluster.client_history import History
 from harness.cluster.faults import Fault, FaultKind, FaultPlan, TimedFault
 from harness.cluster.recording import Kind, Recording
@@ -81,8 +81,8 @@ class Practice:
         self._cluster = cluster
         self._lock = threading.Lock()
         self._recorder = Recorder()
-        self._margins: Mapping[str, int] = {}
-        self._watched = JudgedSession(cluster, self._see, None, self._recorder)
+        self._margins: dict[str, int] = {}
+        self._watched = JudgedSession(cluster, self._margins.update, None, self._recorder)
         self._client = cluster.client()
         self._client.start()
         self._looked = cluster.now()
@@ -92,22 +92,16 @@ class Practice:
         times.looks.append(self._look)
         self._watched.view()
 
-    def _see(self, margins_now: Mapping[str, int]) -> None:
-        self._margins = margins_now
-
     def _look(self) -> None:
         if self._cluster.now() - self._looked >= LOOK:
             self._looked = self._cluster.now()
             with self._lock:
                 view = self._watched.view()
                 if not view.pods_of(CENTRAL) and not isinstance(self._cluster, SimulatedExecutor):
-                    self._all_stopped(view)
-
-    def _all_stopped(self, view: ClusterView) -> None:
-        """Whoever has stopped all servers may found the databases anew (S16). The files of real servers do not tell
-        that these have stopped, and nobody reports what is typed."""
-        for database in DATABASES:
-            self._watched.monitor.act(Act(view.at, OPERATOR, "found_cluster", (database,), view))
+                    # Whoever has stopped all servers may found the databases anew (S16). The files of real servers do
+                    # not tell that these have stopped, and nobody reports what is typed.
+                    for database in DATABASES:
+                        self._watched.monitor.act(Act(view.at, OPERATOR, "found_cluster", (database,), view))
 
     def stop_writes(self) -> None:
         """Let the client write some rows, and then no more, as in a cluster that has lost its majority."""
@@ -159,15 +153,25 @@ class Practice:
 
     def end(self, *, finished: bool = True) -> Judged:
         """Let the cluster come to rest, stop the client, and judge. What was not ``finished`` need not be in order."""
+
+        def rolled() -> bool:
+            going = (one for one in self._watched.view().workloads if not one.paused and one.strategy != "OnDelete")
+            return all(one.updated == one.available == one.replicas for one in going)
+
         with self._lock:
             with suppress(WaitTimeout):
-                self._cluster.wait(lambda: all(map(_rolled, self._watched.view().workloads)), ROLLS, "rollouts to end")
+                self._cluster.wait(rolled, ROLLS, "rollouts to end")
             settle(self._watched)
             history = self._client.stop()
             # What is not in order is named already, and need not be named again as what the run has left.
             rests = finished and not health.all_problems(self._cluster.view())
             end = judge(self._cluster, NO_PLAN, history, self._watched.monitor, self._watched.before, finished=rests)
-            end = replace(end, problems=(*end.problems, *self._without_files()))
+            for database in DATABASES:  # a server goes on with a file that was removed until it ends
+                for node, status in self._cluster.view().statuses(database):
+                    names = self._cluster.files(node).names if status.is_member else None
+                    if names is not None and database.file not in names:
+                        lost = f"{database} on {node} has lost its file: the next restart ends this member"
+                        end = replace(end, problems=(*end.problems, lost))
             for at, fault, changed in self._cluster.fired()[self._told :]:
                 self._recorder.happened(at, Kind.FAULT, str(fault) + ("" if changed else " (nothing to hurt)"))
             for at, words in self.infrastructure.happened:
@@ -175,29 +179,12 @@ class Practice:
             reasons = (*end.lost, *end.violations, *end.problems)
             verdict = "failed" if reasons else "done"
             recording = self._recorder.recording(self._cluster.name, verdict, reasons, history)
-            return Judged(end, history, recording, _lowest(recording))
-
-    def _without_files(self) -> Iterator[str]:
-        """Members whose file was removed: a server goes on with the one that it has open until it ends."""
-        view = self._cluster.view()
-        for database in DATABASES:
-            for node, status in view.statuses(database):
-                names = self._cluster.files(node).names if status.is_member else None
-                if names is not None and database.file not in names:
-                    yield f"{database} on {node} has lost its file: the next restart ends this member"
+            # Where no server answered, none was there: nobody is out of reach in a lab.
+            lines = {db.value: [one.servers for one in line] for db, line in recording.margins.items() if line}
+            lowest = {name: min(-1 if one is None else one for one in line) for name, line in lines.items()}
+            return Judged(end, history, recording, lowest)
 
 
 def is_disorder(violation: str) -> bool:
     """Whether it is only about the order in which a cluster is left."""
     return any(violation.startswith(f"{one.id}:") and Grade.ORDER in (one.grade, one.end_grade) for one in CATALOGUE)
-
-
-def _rolled(one: Workload) -> bool:
-    """Whether nothing more will happen to its pods."""
-    return one.paused or one.strategy == "OnDelete" or one.updated == one.available == one.replicas
-
-
-def _lowest(recording: Recording) -> Mapping[str, int]:
-    """At the worst moment. Where no server answered, none was there: nobody is out of reach in a lab."""
-    told = {db: [-1 if one.servers is None else one.servers for one in line] for db, line in recording.margins.items()}
-    return {database.value: min(margins_then) for database, margins_then in told.items() if margins_then}

@@ -180,9 +180,18 @@ def home_of(
     usual = bool(command) or not homes
     with suppress(BadInput):
         homes = homes or runbook.written_for(_outline(text, typed).encode(), "a.sh")
-    if not homes or (usual and _fits(homes[0].spec, spec)):
+    if not homes:
         return spec
-    first = homes[0].spec
+    first, asked = homes[0].spec, {*zip(spec.node_names(), spec.addresses(), strict=True)}
+    installed = replace(spec, namespace=first.namespace, label=first.label, directory=first.directory) == spec
+    if (
+        usual
+        and installed
+        and spec.members in (first.members, *range(4, 10))
+        and not first.ids
+        and asked >= {*first.nodes}
+    ):
+        return spec  # it has all that the program names, and its size or one that was chosen
     nodes = dict(zip(first.addresses(), first.node_names(), strict=True))
     for one in homes[1:]:
         if one.named and one.node not in nodes.values():
@@ -202,14 +211,6 @@ def hides_nodes(path: Path, home: ClusterSpec) -> bool:
         r"\b(?:label\W+nodes?|ssh|drain|cordon|delegate_to: *(?!localhost)|nodeName=|\w+_node\()\W*[${(A-Z]", text
     )
     return uses is not None and any(is_ip(name) or name not in text for name in home.node_names())
-
-
-def _fits(home: ClusterSpec, asked: ClusterSpec) -> bool:
-    """Whether the cluster that was ``asked`` for has all that ``home`` has, and its size or one that was chosen."""
-    usual = dict(zip(asked.node_names(), asked.addresses(), strict=True))
-    installed = replace(asked, namespace=home.namespace, label=home.label, directory=home.directory) == asked
-    sized = asked.members in (home.members, *range(4, 10))
-    return installed and sized and not home.ids and all(usual.get(name) == at for name, at in home.nodes)
 
 
 def named_nodes(typed: Sequence[str]) -> dict[str, str]:

@@ -10,7 +10,8 @@ from functools import cache
 from importlib import resources
 from typing import Any
 
-Object = dict[str, Any]
+from fake_kube.objects import Object
+
 Fields = dict[int, tuple[str, str]]
 
 MAGIC = b"k8s\0"

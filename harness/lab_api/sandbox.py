@@ -87,14 +87,7 @@ def _walls() -> list[str]:
         found += ["--ro-bind-try", path, path]
     for path in ("/root", "/tmp", "/var", "/run", "/script"):
         found += ["--size", str(MEMORY), "--tmpfs", path]
-    return [
-        *found,
-        "--proc",
-        "/proc",
-        "--dev",
-        "/dev",
-        *(word for path in MADE for word in ("--dir", path)),
-    ]
+    return [*found, "--proc", "/proc", "--dev", "/dev", *(word for path in MADE for word in ("--dir", path))]
 
 
 @dataclass(frozen=True, slots=True)
@@ -111,26 +104,30 @@ class Sandbox:
         """Let it run."""
         self.channel.sendall(b"!")
 
-    def rests(self) -> int | None:
-        """How often any of its threads has run, if all wait for something now; None if one does not. Who finds the same
-        number again knows that none has run meanwhile."""
-        turns, processes = 0, [str(self.process.pid)]
-        self.kubectls.clear()
-        while processes:
-            process = processes.pop()
+
+def rest(boxes: Sequence[Sandbox]) -> int | None:
+    """How often any thread in these sandboxes has run, if all wait for something now; None if one does not. Who finds
+    the same number again knows that none has run meanwhile."""
+    turns = 0
+    for box in boxes:
+        if box.process.poll() is not None:
+            return None
+        processes = [str(box.process.pid)]
+        box.kubectls.clear()
+        for process in processes:  # grows
             try:
                 for thread in os.listdir(f"/proc/{process}/task"):
                     place = f"/proc/{process}/task/{thread}"
                     name, _, state = _read(f"{place}/stat").rpartition(")")
                     if "(kubectl" in name:
-                        self.kubectls.add(process)
+                        box.kubectls.add(process)
                     if state.split()[0] not in "SITZX":
                         return None
                     turns += int(_read(f"{place}/schedstat").split()[2])
                     processes += _read(f"{place}/children").split()
             except OSError:  # it has just ended
                 return None
-        return turns
+    return turns if boxes else None
 
 
 @contextmanager

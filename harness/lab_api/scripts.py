@@ -419,13 +419,8 @@ class Stage:
             self.times.version = lambda: self.server.objects.news
             self.times.connected = lambda: self.server.connections > 0
             self.times.watched = lambda: bool(self.server.objects.watched)
-            self.times.rests = self._rest
+            self.times.rests = lambda: sandbox.rest(self.boxes)
         box.begin()
-
-    def _rest(self) -> int | None:
-        """See :meth:`harness.lab_api.sandbox.Sandbox.rests`."""
-        turns = [box.rests() if box.process.poll() is None else None for box in self.boxes]
-        return None if None in turns or not turns else sum(filter(None, turns))
 
     def printed(self) -> str:
         return (self.folder / "output").read_text(encoding="utf-8", errors="replace")[-LARGEST:]

@@ -11,26 +11,27 @@ import shlex
 import socket
 import ssl
 import threading
-from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine
-from contextlib import asynccontextmanager, closing, suppress
+from collections.abc import Awaitable, Callable, Coroutine
+from contextlib import closing, suppress
 from dataclasses import replace
 from email.utils import formatdate
 from functools import partial
 from pathlib import Path
-from typing import Any
+from typing import Any, TypeVar
 
 import trustme
 from aiohttp import web
 
 from fake_kube import answers, resources
 from fake_kube.answers import Refusal
+from fake_kube.objects import Object
 from harness.console import schemas
 from harness.console.backends import times_of
 from harness.console.changes import Changes
 from harness.console.cluster import LabCluster
 from harness.console.containers import SHELLS_OF_NODES, Containers, NotRunning
 from harness.console.objects import Objects
-from harness.console.quick.kubectl import Answer, Hooks, QuickKubectl
+from harness.console.quick.kubectl import Answer, QuickKubectl
 from harness.console.quick.words import Unsure
 from harness.console.requests import APPLY, Asked, Requests, Target, Wanted, decoded, target
 from harness.console.times import TICK, Times
@@ -42,7 +43,7 @@ from harness.lab_api.folders import HOST
 from harness.lab_api.guarded_loop import guarded_loop
 from harness.lab_api.spdy import SpdySocket
 
-Object = dict[str, Any]
+T = TypeVar("T")
 
 NAME = "ovnswap-lab"
 """Of the cluster and of its only user, in the kubeconfig."""
@@ -77,8 +78,7 @@ class ApiServer(Changes):
         self.unknown = self._containers.unknown
         """What somebody asked for and this lab does not have."""
         self._requests = Requests(self.objects)
-        hooks = Hooks(self.note, self.done)
-        self._kubectl = QuickKubectl(cluster, self.objects, self._containers, hooks)
+        self._kubectl = QuickKubectl(self, self.objects, self._containers)
         self._secure = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
         self._authority.issue_cert(HOST, "localhost").configure_cert(self._secure)
         self._runner: web.AppRunner | None = None
@@ -110,10 +110,10 @@ class ApiServer(Changes):
             self._loop.call_soon_threadsafe(self._stopping.set)
             self._thread.join()
 
-    def do(self, act: Callable[[], Any]) -> Any:
+    def do(self, act: Callable[[], T]) -> T:
         """Call ``act`` between two requests, with the cluster at the present, and return what it returns."""
 
-        async def now() -> Any:
+        async def now() -> T:
             self.times.advance()
             found = act()
             self.objects.refresh()
@@ -151,27 +151,23 @@ class ApiServer(Changes):
                     self.remember(["kubectl", *typed] if word == "kubectl" else typed, lines)
             if word == "lacking":
                 self._containers.note(f"{shlex.join(typed)}: not in this lab")
-            if word == "kubectl":
-                work = self._typed(typed)
-            elif word in ("call", "now", "lacking"):
-                work = self._heard()
-            else:
-                work = self._alarm(max(0.0, float(number)), limit=word == "limit")
+            if word in ("call", "now", "lacking"):
+                writer.write(f"{self.times.now():.3f}\n".encode())
+                await writer.drain()
+                return
+            work = (
+                self._typed(typed)
+                if word == "kubectl"
+                else self.times.sleep(max(0.0, float(number)), limit=word == "limit")
+            )
             done = asyncio.create_task(work)
             left = asyncio.create_task(reader.read(1))
             await asyncio.wait({done, left}, return_when=asyncio.FIRST_COMPLETED)
             left.cancel()
             if done.done():
-                writer.write(done.result())
+                writer.write(done.result() or b"!")
                 await writer.drain()
             done.cancel()
-
-    async def _heard(self) -> bytes:
-        return f"{self.times.now():.3f}\n".encode()
-
-    async def _alarm(self, seconds: float, *, limit: bool) -> bytes:
-        await self.times.sleep(seconds, limit=limit)
-        return b"!"
 
     async def _typed(self, words: list[str]) -> bytes:
         """A line with the exit code and the lengths of output, errors and later output, and these; "real" for what is
@@ -229,7 +225,7 @@ class ApiServer(Changes):
     async def _serve(self) -> None:
         app = web.Application(middlewares=[self._guarded], client_max_size=64 * 1024**2)
         app.router.add_route("*", "/{path:.*}", self._answer)
-        app.cleanup_ctx.append(self._clock)
+        clock = asyncio.create_task(self.times.go())
         self._runner = runner = web.AppRunner(app, access_log=None, shutdown_timeout=0.1, handler_cancellation=True)
         await runner.setup()
         site = web.TCPSite(runner, HOST, 0, ssl_context=self._secure)
@@ -238,18 +234,11 @@ class ApiServer(Changes):
         self._ready.set()
         await self._stopping.wait()
         await runner.cleanup()
+        clock.cancel()
         left = asyncio.all_tasks() - {asyncio.current_task()}  # of programs that were broken off
         for task in left:
             task.cancel()
         await asyncio.gather(*left, return_exceptions=True)
-
-    @asynccontextmanager
-    async def _clock(self, _app: web.Application) -> AsyncIterator[None]:
-        task = asyncio.create_task(self.times.go())
-        yield
-        task.cancel()
-        with suppress(asyncio.CancelledError):
-            await task
 
     # -- requests ---------------------------------------------------------------------------------------------------
 

@@ -113,6 +113,9 @@ class Rule:
     hazards: tuple[int, ...] = ()
     """Numbers of the known mistakes that it finds (``scenarios/corpus``)."""
 
+    def finding(self, file: str, line: int, seen: str) -> Finding:
+        return Finding(self.id, self.level, file, line, seen, self.why, self.fact, self.fix)
+
 
 AS_EXPORTED = "leave the steps as they were exported, or make the plan anew with `ovnswap plan`"
 """The fix for each rule about exported plans."""

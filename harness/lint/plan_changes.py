@@ -7,7 +7,8 @@ nothing to do with each other.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
+from contextlib import suppress
 from difflib import SequenceMatcher
 from typing import NamedTuple
 
@@ -33,7 +34,15 @@ class Change(NamedTuple):
 
 def changes(looked: Looked) -> Iterator[Change]:
     """What was changed since the export; nothing for what is no exported plan."""
-    order, steps = _order(looked), looked.steps
+    plan, steps = looked.book.exported, looked.steps
+    order = plan.exported_steps if plan is not None else None
+    if plan is not None and order is None:
+        # Pages of earlier releases do not have their order. For these the plan is made anew, unless it had another
+        # order then, in which a pod was kept for last.
+        with suppress(BadInput):
+            order = make(Wanted.like(plan), looked.view, lambda name: None).steps
+        if [any(isinstance(step, KeepPodForLast) for step in one) for one in (steps, order or ())] == [True, False]:
+            return
     if not order or order == steps:
         return
     lines = [written.line for written in looked.book.steps] + [looked.end]
@@ -64,17 +73,3 @@ def changes(looked: Looked) -> Iterator[Change]:
         repeats = step in (*steps[max(place - 1, 0) : place], *steps[place + 1 : place + 2])
         if place not in places.values() and not step.read_only and not repeats:
             yield Change(NEW, lines[place], step, f"the plan has no such step: {step.title}")
-
-
-def _order(looked: Looked) -> Sequence[Step]:
-    """The steps as they were exported; () for what is no exported plan. Pages of earlier releases don't have them: for
-    these the plan is made anew, unless it had another order then, in which a pod was kept for last."""
-    plan = looked.book.exported
-    if plan is None or plan.exported_steps is not None:
-        return plan.exported_steps or () if plan is not None else ()
-    try:
-        anew = make(Wanted.like(plan), looked.view, lambda name: None).steps
-    except BadInput:
-        return ()
-    kept = [any(isinstance(step, KeepPodForLast) for step in steps) for steps in (looked.steps, anew)]
-    return () if kept == [True, False] else anew

@@ -80,15 +80,28 @@ def lint(book: Runbook, view: ClusterView) -> tuple[Finding, ...]:
     """What is certainly wrong with one procedure, in the order of its lines; what is not understood is an error as
     well."""
     looked = Looked(replace(book, steps=tuple(_as_done(book, view))), view)
-    found = [*_lines(book)]
+    found = list[Finding]()
+    for line in book.unclear:
+        text, fix = line.text[:160], f"expected {line.expected}"
+        if line.fails:
+            found.append(of_line(FAILS, book.name, line.line, text, fix, line.fails))
+        else:
+            why = "nothing can be said of what it does, and whether a step is missing"
+            found.append(
+                of_line(UNCLEAR, book.name, line.line, f"not understood: {text}", fix + as_it_is(book.name), why)
+            )
+    for other in book.untried:
+        fix = "try what follows it by itself: ovnswap gate comes to no verdict behind this line"
+        if other.why == UNPLACED:
+            fix = f"ssh NODE {other.text[:80]}, or name the node right above it"
+        found.append(of_line(UNTRIED, book.name, other.line, other.text[:160], fix, other.why))
     unsure = book.exported is None and any(not one.fails for one in book.unclear)
     for one in RULES:
         if book.verb not in one.verbs or (looked.writes_elsewhere and one.id in WRITTEN_ELSEWHERE):
             continue
         if unsure and one.id not in CERTAIN:
             continue
-        for line, seen in one.check(looked):
-            found.append(Finding(one.id, one.level, book.name, line, seen, one.why, one.fact, one.fix))
+        found += [one.finding(book.name, line, seen) for line, seen in one.check(looked)]
     return tuple(sorted(found, key=lambda finding: finding.line))
 
 
@@ -105,18 +118,6 @@ def _as_done(book: Runbook, view: ClusterView) -> Iterator[Written]:
                     yield replace(one, step=SetEnv(workload.kind, workload.name, variable, one.step.addresses))
 
 
-def _lines(book: Runbook) -> Iterator[Finding]:
-    docs = "docs/runbooks.md"
-    for one in book.unclear:
-        text, fix = one.text[:160], f"expected {one.expected}"
-        if one.fails:
-            yield Finding(FAILS, ERROR, book.name, one.line, text, one.fails, docs, fix)
-        else:
-            why = "nothing can be said of what it does, and whether a step is missing"
-            fix += as_it_is(book.name)
-            yield Finding(UNCLEAR, ERROR, book.name, one.line, f"not understood: {text}", why, docs, fix)
-    for other in book.untried:
-        fix = "try what follows it by itself: ovnswap gate comes to no verdict behind this line"
-        if other.why == UNPLACED:
-            fix = f"ssh NODE {other.text[:80]}, or name the node right above it"
-        yield Finding(UNTRIED, WARNING, book.name, other.line, other.text[:160], other.why, docs, fix)
+def of_line(name: str, file: str, line: int, seen: str, fix: str, why: str = "") -> Finding:
+    """A finding of :data:`LINES`. Without ``why`` its title says that."""
+    return Finding(name, LINES[name][0], file, line or 1, seen, why or LINES[name][1], "docs/runbooks.md", fix)

@@ -99,20 +99,18 @@ def there(mutation: str, usual: Plan, plan: Plan) -> str:
 def spoiled(ground: MutantCluster, case: Case, mutation: str) -> Case:
     """``case`` with the mistake, and with each fault at the same step as before, which may have another number now.
     Faults of a step that is left out come before the next one."""
-    where = mutations.places(ground.plan, mutation, ground.view)
-    return replace(case, mutation=mutation, hits=tuple(_follows(hit, where) for hit in case.hits))
-
-
-def _follows(hit: PlannedFault, where: tuple[range, ...]) -> PlannedFault:
-    if not 0 < hit.step <= len(where):
-        return hit
-    there = where[hit.step - 1]
-    if there:
-        return replace(hit, step=(there[-1] if hit.position is Position.AFTER else there[0]) + 1)
+    where, hits = mutations.places(ground.plan, mutation, ground.view), list[PlannedFault]()
     last = max(one[-1] for one in where if one)
-    if there.start > last:  # the step that is left out was the last one
-        return replace(hit, step=last + 1, position=Position.AFTER)
-    return replace(hit, step=there.start + 1, position=Position.BEFORE)
+    for hit in case.hits:
+        if not 0 < hit.step <= len(where):
+            hits.append(hit)
+        elif now := where[hit.step - 1]:
+            hits.append(replace(hit, step=(now[-1] if hit.position is Position.AFTER else now[0]) + 1))
+        elif now.start > last:  # the step that is left out was the last one
+            hits.append(replace(hit, step=last + 1, position=Position.AFTER))
+        else:
+            hits.append(replace(hit, step=now.start + 1, position=Position.BEFORE))
+    return replace(case, mutation=mutation, hits=tuple(hits))
 
 
 def step_of(plan: Plan, mutation: str) -> int:
@@ -130,23 +128,7 @@ def cases(ground: MutantCluster, mutation: str) -> Iterator[Case]:
     if ground.name == USUAL:
         yield replace(ground.case, seed=None)
     yield ground.case
-    yield from _special(ground, step, mutation)
-    yield from islice(_aimed(ground, step, mutation), MOST)
-
-
-def _aimed(ground: MutantCluster, step: int, mutation: str) -> Iterator[Case]:
-    """Faults at the changed step and at the next one. A missing check shows if something is wrong before the step, a
-    missing wait if it goes wrong during it. A step that only looks has no DURING."""
-    first, then = (Position.DURING, Position.BEFORE) if "unawaited" in mutation else (Position.BEFORE, Position.DURING)
-    inside = not ground.plan.steps[step - 1].read_only
-    for place in ((step, first), (step, then), (step + 1, Position.BEFORE)):
-        if place[1] is not Position.DURING or inside:
-            yield from (_hit(ground, PlannedFault(*place, name)) for name in HANDS)
-            yield from (_hit(ground, PlannedFault(*place, name, node)) for name in AIMED for node in _nodes(ground))
-
-
-def _special(ground: MutantCluster, step: int, mutation: str) -> Iterator[Case]:
-    """Cases that only some steps are there for."""
+    # Cases that only some steps are there for.
     kind, what = mutation.partition(" ")[0], ground.plan.steps[step - 1]
     if kind == "unchecked":
         # Another operator has done the whole procedure while this one paused.
@@ -162,6 +144,18 @@ def _special(ground: MutantCluster, step: int, mutation: str) -> Iterator[Case]:
         # Scaling removes a pod that is not Ready, even if its server is healthy.
         for node in _nodes(ground):
             yield _hit(ground, PlannedFault(step - EARLIER, Position.BEFORE, "says-unready", node))
+    yield from islice(_aimed(ground, step, mutation), MOST)
+
+
+def _aimed(ground: MutantCluster, step: int, mutation: str) -> Iterator[Case]:
+    """Faults at the changed step and at the next one. A missing check shows if something is wrong before the step, a
+    missing wait if it goes wrong during it. A step that only looks has no DURING."""
+    first, then = (Position.DURING, Position.BEFORE) if "unawaited" in mutation else (Position.BEFORE, Position.DURING)
+    inside = not ground.plan.steps[step - 1].read_only
+    for place in ((step, first), (step, then), (step + 1, Position.BEFORE)):
+        if place[1] is not Position.DURING or inside:
+            yield from (_hit(ground, PlannedFault(*place, name)) for name in HANDS)
+            yield from (_hit(ground, PlannedFault(*place, name, node)) for name in AIMED for node in _nodes(ground))
 
 
 def _hit(ground: MutantCluster, *hits: PlannedFault) -> Case:

@@ -51,25 +51,17 @@ def equivalent(plan: Plan, mutation: str, members: int) -> str:
         return "it looks first: where nothing is left it sends nothing, and what is left should be gone"
     if kind == "leader-only" and isinstance(step, Remove) and plan.verb == "remove" and members == 3:
         return "a removal from three is committed when both survivors have it: the leader's word is everybody's"
-    if kind == "reversed" and isinstance(step, SetEnv) and step.workload != CENTRAL and not _compared(plan, at):
-        return "clients try the addresses in random order (ovsdb-client(1), ovn-nbctl(8))"
+    if kind == "reversed" and isinstance(step, SetEnv) and step.workload != CENTRAL:
+        # ConfirmEnd compares the value, in its order, with the wanted one, unless it was set again before.
+        sets = [one for one in plan.steps if isinstance(one, SetEnv) and one.workload == step.workload]
+        ends = (one for one in plan.steps[at + 1 :] if isinstance(one, ConfirmEnd) or one in sets)
+        if not isinstance(next(ends, None), ConfirmEnd):
+            return "clients try the addresses in random order (ovsdb-client(1), ovn-nbctl(8))"
     if kind == "drop" and isinstance(step, SetEnv):
         before = {(one.workload, one.variable): one.addresses for one in plan.steps[:at] if isinstance(one, SetEnv)}
         if before.get((step.workload, step.variable)) == step.addresses:
             return "the same value was set before, and nothing of the procedure has changed it since"
     return ""
-
-
-def _compared(plan: Plan, at: int) -> bool:
-    """Whether the value is still there, in its order, when the procedure compares it with the wanted one."""
-    step = plan.steps[at]
-    assert isinstance(step, SetEnv)
-    for later in plan.steps[at + 1 :]:
-        if isinstance(later, SetEnv) and (later.workload, later.variable) == (step.workload, step.variable):
-            return False
-        if isinstance(later, ConfirmEnd):
-            return True
-    return False
 
 
 ENOUGH = 95.0

@@ -167,7 +167,7 @@ def read(
     for section, home in zip_longest(procedures, homes[: len(procedures)]):
         example = Example.of(commands, _plain(text, name), name)
         own = target(section, example.ids)[0]
-        about = _about(name, section, own, view, node or (_alike(own, section, view) if lab else ""))
+        about = lookup.node(view, node) if node else _about(name, section, own, view, lab=lab)
         named = {*mentioned(re.sub(r"[^\w.:]", " ", text))} & {*(home.spec.addresses() if home else ())}
         there = {(one.name, one.address) for one in view.nodes}
         fits = named <= {at for _, at in there} and there >= example.nodes.items() and own in ("", about.name)
@@ -357,8 +357,15 @@ def _book(
         address = about.address
     if not address and home is not None and home.spec.nodes:
         address = home.spec.address(home.node)
-    if not address and section.verb == "add":
-        address = _joining(section, view, own)
+    named = view.node(own)
+    lists = [split_list(call.listed) for call in section.calls if call.listed and call["variable"] != "OVN_DB_IPS"]
+    if not address and section.verb == "add" and lists:
+        # That of the cluster at hand, the one that is waited for, or the last of NODE_IPS, where a newcomer belongs.
+        awaited = [call["id"] for call in section.calls if call.verb == "joined"]
+        last = [] if all(map(view.node_at, lists[-1])) else lists[-1][-1:]
+        address = next(
+            (at for at in (named.address if named else "", *awaited, *last) if is_ip(at) and at in lists[-1]), ""
+        )
     listed = split_list(lookup.central(view).env.get("NODE_IPS", ""))
     known = {(one.name, one.address) for one in view.nodes}
     fits = home is None or (len(view.labelled()) == home.spec.members and known.issuperset(home.spec.nodes))
@@ -374,7 +381,6 @@ def _book(
     written = tuple(Written(step, call.line, call.text) for step, call in steps)
     wrong = sorted(dict.fromkeys((*section.unclear, *unbound)), key=lambda one: one.line)  # a loop has each twice
     theirs = told.members
-    named = view.node(own)
     literal = bool(theirs) and not told.nodes and all(view.node_at(address) is not None for address in theirs)
     literal = literal and (named is None or address in ("", named.address))
     return Runbook(
@@ -390,38 +396,16 @@ def _book(
     )
 
 
-def _alike(own: str, section: Section, view: ClusterView) -> str:
-    """The node of a lab that has the role of ``own``, under its name there."""
-    labelled = view.labelled()
-    fitting = labelled if section.verb != "add" else [node for node in view.nodes if node not in labelled]
-    if view.node(own) in fitting or not fitting:
-        return own if view.node(own) is not None else ""
-    return fitting[0 if section.verb in ("add", "recover") else -1].name
-
-
-def _joining(section: Section, view: ClusterView, own: str) -> str:
-    """The address of the node ``own`` that comes in, as the file has it: that of the cluster at hand, the one that is
-    waited for, or the last of NODE_IPS, where a newcomer belongs."""
-    lists = [split_list(call.listed) for call in section.calls if call.listed and call["variable"] != "OVN_DB_IPS"]
-    awaited = [call["id"] for call in section.calls if call.verb == "joined"]
-    if not lists:
-        return ""
-    named = view.node(own)
-    known = [named.address] if named is not None else []
-    last = [] if all(view.node_at(address) is not None for address in lists[-1]) else lists[-1][-1:]
-    return next((address for address in (*known, *awaited, *last) if is_ip(address) and address in lists[-1]), "")
-
-
-def _about(name: str, section: Section, own: str, view: ClusterView, node: str) -> Node:
-    if node:
-        return lookup.node(view, node)
-    found = view.node(own)
-    if found is None:
-        seen = f"{name}:{section.line}: nothing says which node it {_WORDS[section.verb]}"
-        if own and re.fullmatch(r"[a-z0-9.-]+", own):
-            seen = f"{name}:{section.line}: it is about {own}, which is no node of the cluster"
-        raise BadInput(seen, todo=f"--node NAME: {', '.join(n.name for n in view.nodes)}")
-    return found
+def _about(name: str, section: Section, own: str, view: ClusterView, *, lab: bool) -> Node:
+    """The node that the file calls ``own``; in a ``lab`` where that has another part, a node that has its part."""
+    about, fitting = view.node(own), [n for n in view.nodes if (n in view.labelled()) is not (section.verb == "add")]
+    if lab and fitting and about not in fitting:
+        return fitting[0 if section.verb in ("add", "recover") else -1]
+    if about is None:
+        seen = f"nothing says which node it {_WORDS[section.verb]}"
+        seen = f"it is about {own}, which is no node of the cluster" if re.fullmatch(r"[a-z0-9.-]+", own) else seen
+        raise BadInput(f"{name}:{section.line}: {seen}", todo=f"--node NAME: {', '.join(n.name for n in view.nodes)}")
+    return about
 
 
 _WORDS = {

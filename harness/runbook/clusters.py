@@ -28,6 +28,10 @@ USUAL = ClusterSpec()
 _EXAMPLE = dict(zip(replace(USUAL, members=9).addresses(), replace(USUAL, members=9).node_names(), strict=True))
 """Names by addresses of the documentation's cluster."""
 _NAME = re.compile(r"[a-z0-9]([-.a-z0-9]*[a-z0-9])?")
+_DIRECTORY = re.compile(
+    r"(?!/etc/ovn/[^/]*$)(/.*)/ovn[ns]b_db\.db|(?!(?:/var)?/(?:run|log|tmp)/|/etc/ovn$)((?:/.*)?/ovn)"
+)
+"""The databases' directory on a node, in the path of a database or of the directory itself."""
 MOST = 8
 OTHERS = 2
 """Members beside the node that a procedure is about, where nothing says how many there are."""
@@ -112,22 +116,13 @@ def installation(calls: Sequence[Call]) -> ClusterSpec:
     label = USUAL.label
     if labels and labels[0]["key"] != label[0]:
         label = labels[0]["key"], labels[0]["value"]
-    found = (_directory(call["dir"]) for call in calls if call["dir"])
+    found = (_DIRECTORY.fullmatch(call["dir"].rstrip("/")) for call in calls)
     return replace(
         USUAL,
         namespace=spaces.most_common(1)[0][0] if spaces else USUAL.namespace,
         label=label,
-        directory=next((directory for directory in found if directory), USUAL.directory),
+        directory=next((one[1] or one[2] for one in found if one), USUAL.directory),
     )
-
-
-def _directory(path: str) -> str:
-    """The databases' directory on a node, from the path of it or of a file in it; "" for others."""
-    parent, _, file = path.rstrip("/").rpartition("/")
-    if any(file == database.file for database in DATABASES):
-        return parent if parent.startswith("/") and parent != "/etc/ovn" else ""
-    is_it = file == "ovn" and not re.match(r"(?:/var)?/(?:run|log|tmp)/|/etc/ovn$|[^/]", path)
-    return path.rstrip("/") if is_it else ""
 
 
 def cluster(section: Section, example: Example, usual: ClusterSpec, text: str, *, first: bool) -> WrittenFor:
@@ -220,7 +215,12 @@ def _members(section: Section, known: Sequence[str], address: str, *, told: bool
     the procedure is about. ``told``: by lists that are set, so that whoever leaves is not among them."""
     found = [one for one in known if section.verb != "add" or one != address]
     if not found or found == [address]:
-        found = _neighbours(address, _others(section) + (section.verb == "recover" and not address))
+        others = _others(section) + (section.verb == "recover" and not address)
+        found = list(replace(USUAL, members=others).addresses())
+        if address:  # the addresses before it, or after it if there are not enough
+            at = ipaddress.ip_address(address)
+            first = -others if int(at) % 256 > others else 1
+            found = [str(at + step) for step in range(first, first + others)]
     if section.verb == "add":
         return found, address or free([*known, *found])
     while told and section.verb == "remove" and len(found) - (address in found) < (_replicas(section) or 0):
@@ -229,15 +229,6 @@ def _members(section: Section, known: Sequence[str], address: str, *, told: bool
         return found, found[0 if section.verb == "recover" else -1]  # the first of NODE_IPS founds the new cluster
     address = address or free(found)
     return (found if address in found else _in_order(found, address)), address
-
-
-def _neighbours(address: str, count: int) -> list[str]:
-    """``count`` addresses before ``address``, or after it if there are not enough."""
-    if not address:
-        return list(replace(USUAL, members=count).addresses())
-    at = ipaddress.ip_address(address)
-    first = -count if int(at) % 256 > count else 1
-    return [str(at + step) for step in range(first, first + count)]
 
 
 def _in_order(addresses: Sequence[str], new: str) -> list[str]:

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import html
 import re
+from functools import reduce
 
 from harness.util import terminal_text
 
@@ -17,10 +18,10 @@ _INVISIBLE = re.compile("[\u200b\u200c\u200d\u2060\ufeff\u00ad]")
 _ENTITY = re.compile(r"&(?:lt|gt|amp|quot|nbsp|apos|#\d+|#x[0-9a-fA-F]+);")
 _BLOCK = re.compile(r"(<pre(?: [^<>]*)?>|</pre>|\{code(?::[^{}]*)?\}|\{noformat\})")
 _CODE_BLOCK = re.compile(r"(<pre(?: [^<>]*)?>)[ \t]*(?:<span></span>)?<code(?: [^<>]*)?>|</code>[ \t]*(</pre>)")
-_CODE = re.compile(r"</?(?:code|kbd|samp|tt)(?: [^<>]*)?>")
 _ELEMENT = re.compile(r"(?=<(?:h[1-6]|p|li|div)[ >])|(?<=</h[1-6]>)")
 """Where a line of a minified page begins anew."""
 _PARTS = (
+    (re.compile(r"</?(?:code|kbd|samp|tt)(?: [^<>]*)?>"), "`"),
     (re.compile(r"</?(?:td|th)(?: [^<>]*)?>"), " | "),
     (re.compile(r"<li(?: [^<>]*)?>"), "- "),
     (re.compile(r"<h[1-6](?: [^<>]*)?>"), "## "),
@@ -50,7 +51,7 @@ def plain(text: str) -> list[tuple[int, str]]:
     ]
     if _IS_HTML.search(text):
         lines = [
-            (number, line if _BLOCK.match(line) else _without_tags(piece))
+            (number, line if _BLOCK.match(line) else reduce(lambda left, tag: tag[0].sub(tag[1], left), _PARTS, piece))
             for number, line in lines
             for piece in (_ELEMENT.split(line) if "><" in line or "> <" in line else [line])
         ]
@@ -59,10 +60,3 @@ def plain(text: str) -> list[tuple[int, str]]:
     return [
         (number, _QUOTE.sub("", line, count=1) if line.lstrip().startswith(">") else line) for number, line in lines
     ]
-
-
-def _without_tags(line: str) -> str:
-    line = _CODE.sub("`", line)
-    for tag, instead in _PARTS:
-        line = tag.sub(instead, line)
-    return line

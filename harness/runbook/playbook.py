@@ -80,19 +80,13 @@ def chunks(lines: Sequence[tuple[int, str]]) -> dict[int, tuple[int, list[Typed]
         if begins is None:
             at += 1
             continue
-        end = next((n for n in range(at + 1, len(lines)) if not _goes_on(lines[n][1], len(begins[1]))), len(lines))
+        goes_on = re.compile(rf"\s*$| {{{len(begins[1])}}}(?: |- |#)").match  # further right, or the next item
+        end = next((n for n in range(at + 1, len(lines)) if not goes_on(lines[n][1].expandtabs())), len(lines))
         typed = _read("\n".join(line for _, line in lines[at:end]), [number for number, _ in lines[at:end]])
         if typed is not None:
             found[at] = end, typed
         at = end
     return found
-
-
-def _goes_on(line: str, indent: int) -> bool:
-    """Whether a list whose items are ``indent`` to the right has this line in it."""
-    text = line.lstrip()
-    left = len(line.expandtabs()) - len(text.expandtabs())
-    return not text or left > indent or (left == indent and text.startswith(("- ", "#")))
 
 
 def _read(text: str, numbers: Sequence[int]) -> list[Typed] | None:
@@ -118,8 +112,22 @@ def _read(text: str, numbers: Sequence[int]) -> list[Typed] | None:
     tasks = len(modules) == len(items) and any(_bare(one) in _MODULES or _FULL_NAME.fullmatch(one) for one in modules)
     if not (any(plays) or tasks):
         return None
-    return [typed for item, is_play in zip(items, plays, strict=True)
-            for typed in (_play(item) if is_play else _task(item, _Play()))]  # fmt: skip
+    found = list[Typed]()
+    for item, is_play in zip(items, plays, strict=True):
+        if not is_play:
+            found += _task(item, _Play())
+            continue
+        if "import_playbook" in item:
+            found.append(
+                _unread(item, "import_playbook", "the plays themselves: what stands in another file is not read")
+            )
+        for part in _TASKS:
+            play = _Play(_hosts(item.get("hosts", "")), _variables(item, {}), "a handler" if part == "handlers" else "")
+            if part == "roles" and part in item:
+                found.append(_unread(item, part, "the tasks themselves: what a role does is not read"))
+            else:
+                found += [typed for task in _tasks(item, part) for typed in _task(task, play)]
+    return found
 
 
 class _TooLong(Exception):
@@ -154,19 +162,6 @@ def _value(node: Node, numbers: Sequence[int], seen: Iterator[int]) -> Any:
 def _bare(module: str) -> str:
     """A module's name without its collection."""
     return _PREFIX.sub("", module, count=1)
-
-
-def _play(item: _Map) -> Iterator[Typed]:
-    if "import_playbook" in item:
-        yield _unread(item, "import_playbook", "the plays themselves: what stands in another file is not read")
-    play = _Play(_hosts(item.get("hosts", "")), _variables(item, {}))
-    for part in _TASKS:
-        if part == "roles" and part in item:
-            yield _unread(item, part, "the tasks themselves: what a role does is not read")
-            continue
-        when = "a handler" if part == "handlers" else ""
-        for task in _tasks(item, part):
-            yield from _task(task, replace(play, condition=when))
 
 
 def _tasks(item: _Map, part: str) -> list[_Map]:

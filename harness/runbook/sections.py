@@ -26,6 +26,7 @@ class Section:
     newcomer: str = ""
 
 
+_DIRECTIONS = {"kick": "remove", "leave": "remove", "unlabel": "remove", "label": "add"}
 _FOR_GOOD = {"unlabel", "label", "scale", "env", "drain", "forget"}
 _RESTARTS = (("restart", CENTRAL), ("delete", CENTRAL))
 _REPLACES = re.compile(r"replac|swap|更换|替换|迁移", re.IGNORECASE)
@@ -38,7 +39,9 @@ def sections(parts: Sequence[Found], label: str, asked: str = "") -> list[Sectio
     and no heading speaks of a replacement. ``asked``, the user's ``--verb``, may say otherwise.
     """
     marks = [
-        (at, verb) for at, part in enumerate(parts) if isinstance(part, Call) and (verb := _direction(part, label))
+        (at, "recover" if part["why"] == GOOD else _DIRECTIONS[part.verb])
+        for at, part in enumerate(parts)
+        if isinstance(part, Call) and (part["why"] == GOOD or (part.verb in _DIRECTIONS and part["key"] in ("", label)))
     ]
     for at, part in enumerate(() if marks else parts):  # servers end, and come back with their files
         if isinstance(part, Call) and (part.verb == "pod" or (part.verb, part["name"] or part["app"]) in _RESTARTS):
@@ -71,13 +74,3 @@ def sections(parts: Sequence[Found], label: str, asked: str = "") -> list[Sectio
     if len(new) > 1 or len(old) > 1 or old == new or (apart and asked != "replace"):
         return found
     return [Section("replace", found[0].line, calls, tuple(line for one in found for line in one.unclear), *new)]
-
-
-def _direction(call: Call, label: str) -> str:
-    if call["why"] == GOOD:
-        return "recover"
-    if call.verb in ("label", "unlabel") and call["key"] != label:
-        return ""
-    if call.verb in ("kick", "leave", "unlabel"):
-        return "remove"
-    return "add" if call.verb == "label" else ""

@@ -46,21 +46,15 @@ def parts(words: Sequence[str]) -> Iterator[str | Option]:
             name, equals, value = word[2:].partition("=")
             yield _option(name, equals + value, word, rest)
         elif word.startswith("-") and word != "-":
-            yield from _letters(word, rest, logs="logs" in words)
+            for at, letter in enumerate(word[1:], 1):  # -n NAME, -nNAME, -n=NAME and -it
+                name, value = (_LETTERS | _OF_LOGS if "logs" in words else _LETTERS).get(letter, letter), word[at + 1 :]
+                if name in _VALUED:
+                    yield _option(name, f"={value.removeprefix('=')}" if value else "", f"-{word[at:]}", rest)
+                    break
+                yield Option(name, "", (f"-{letter}",))
         else:
             names.append(word)
             yield word
-
-
-def _letters(word: str, rest: Iterator[str], *, logs: bool) -> Iterator[Option]:
-    """``-n NAME``, ``-nNAME``, ``-n=NAME`` and ``-it``."""
-    for at, letter in enumerate(word[1:], 1):
-        name = (_LETTERS | _OF_LOGS if logs else _LETTERS).get(letter, letter)
-        if name in _VALUED:
-            value = word[at + 1 :]
-            yield _option(name, f"={value.removeprefix('=')}" if value else "", f"-{word[at:]}", rest)
-            return
-        yield Option(name, "", (f"-{letter}",))
 
 
 def _option(name: str, given: str, word: str, rest: Iterator[str]) -> Option:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import re
+from functools import partial
 from typing import Any
 
 _BLOCK = re.compile(r"\{([^{}]*)\}")
@@ -29,14 +30,13 @@ def find(template: str, data: Any) -> str:
         elif inner[:1] in "\"'":
             out.append(inner[1:-1].encode().decode("unicode_escape"))
         else:
-            out.append(" ".join(map(_text, _values(inner, data))))
+            written = partial(json.dumps, separators=(",", ":"), sort_keys=True, ensure_ascii=False)
+            out.append(
+                " ".join(
+                    written(one) if isinstance(one, bool | dict | list) else str(one) for one in _values(inner, data)
+                )
+            )
     return "".join([*out, template[at:]])
-
-
-def _text(value: Any) -> str:
-    if isinstance(value, (bool, dict, list)):
-        return json.dumps(value, separators=(",", ":"), sort_keys=True, ensure_ascii=False)
-    return str(value)
 
 
 def _values(path: str, data: Any) -> list[Any]:

@@ -15,19 +15,20 @@ from typing import Any, NamedTuple
 
 from fake_kube import resources
 from fake_kube.answers import Refusal
+from fake_kube.objects import Object
+from fake_kube.patches import MERGE, STRATEGIC
 from fake_kube.store import key_of
 from harness.cluster import DATABASES
 from harness.cluster.kube_objects import rollout_status
-from harness.console.cluster import LabCluster
+from harness.console.changes import Changes
 from harness.console.containers import SHELLS_OF_NODES, Containers, NotRunning
 from harness.console.objects import Objects
 from harness.console.quick import printed
 from harness.console.quick.words import Unsure, Words, about, read
-from harness.console.requests import TABLE, Asked, Object, Requests, Target, Wanted
+from harness.console.requests import POINTERS, TABLE, Requests, Target, Wanted
 from harness.console.shell import Streams, nothing
 
-MERGE, STRATEGIC = "application/merge-patch+json", "application/strategic-merge-patch+json"
-PATCHES = {"json": "application/json-patch+json", "merge": MERGE, "strategic": STRATEGIC}
+PATCHES = {"json": POINTERS, "merge": MERGE, "strategic": STRATEGIC}
 _VALUE = re.compile(r"([A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?)?")
 _SECONDS = re.compile(r"(\d+)(s|m|h)")
 _CONDITION = re.compile(r"delete|condition=(?P<name>\w+)(=(?P<value>\w+))?")
@@ -45,28 +46,19 @@ class Answer(NamedTuple):
     later: bytes = b""
 
 
-class Hooks(NamedTuple):
-    """Called before and after each change; ``before`` gets what is asked, and kubectl's word for it."""
-
-    before: Callable[[str, str], Asked]
-    after: Callable[[Asked], None]
-
-
 class QuickKubectl:
     """Called by the thread that serves the API. ``alone``: there is no real kubectl to ask, so it also does what it
     only knows the effect of, and raises the API server's Refusal."""
 
-    def __init__(
-        self, cluster: LabCluster, objects: Objects, containers: Containers, hooks: Hooks, *, alone: bool = False
-    ) -> None:
+    def __init__(self, changes: Changes, objects: Objects, containers: Containers, *, alone: bool = False) -> None:
         self._alone = alone
-        self._cluster = cluster
+        self._cluster = changes.cluster
         self._objects = objects
         self._requests = Requests(objects)
         self._containers = containers
-        self._hooks = hooks
+        self._changes = changes
         self._verbs: Mapping[str, Callable[[Words], Awaitable[Answer]]] = {
-            "annotate": self._annotate,
+            "annotate": self._label,
             "cordon": self._cordon,
             "delete": self._delete,
             "drain": self._drain,
@@ -129,14 +121,14 @@ class QuickKubectl:
             self._objects.times.begin_request()
         self._objects.refresh([resource])
 
-    def _one(self, target: Target) -> dict[str, Any]:
+    def _one(self, target: Target) -> Object:
         try:
             return self._objects.get(target.resource, target.namespace, target.name)
         except Refusal:
             self._doubt()
             raise
 
-    def pod(self, namespace: str, name: str) -> dict[str, Any]:
+    def pod(self, namespace: str, name: str) -> Object:
         """The pod that ``kubectl exec NAME`` means: of a workload one that is ready. Raises Refusal."""
         self._begin(resources.PODS, 2)
         resource, name, _ = about([name if "/" in name else f"pod/{name}"])
@@ -148,7 +140,7 @@ class QuickKubectl:
         pods.sort(key=lambda pod: not all(one["ready"] for one in pod["status"].get("containerStatuses") or ()))
         return pods[0] if pods else self._one(Target(resources.PODS, namespace, name, ""))
 
-    def _listed(self, target: Target, chosen: Mapping[str, str]) -> list[dict[str, Any]]:
+    def _listed(self, target: Target, chosen: Mapping[str, str]) -> list[Object]:
         wanted = _wanted(chosen)
         return [one for one in self._objects.listed(target.resource, target.namespace) if wanted.chosen(one)]
 
@@ -171,13 +163,13 @@ class QuickKubectl:
             return Answer(1, err=f"{problem}\n".encode())
         if words.behind[0].rpartition("/")[2] not in shell.programs:
             raise Unsure
-        asked = self._hooks.before(f"exec in {name}: {' '.join(words.behind)}", "kubectl exec")
+        asked = self._changes.note(f"exec in {name}: {' '.join(words.behind)}", "kubectl exec")
         out, err = bytearray(), bytearray()
         try:
             code = await self._containers.run(shell, [*words.behind], Streams(out.extend, err.extend, nothing)) or 0
         finally:  # whoever typed it may have left
             if asked.number:
-                self._hooks.after(asked)
+                self._changes.after_change(asked)
         if code:
             err += f"command terminated with exit code {code}\n".encode()
         return Answer(code, bytes(out), bytes(err))
@@ -212,7 +204,7 @@ class QuickKubectl:
         resource, name = target.resource, target.name
         space = f"/namespaces/{target.namespace}" if resource.namespaced else ""
         path = f"{resource.root}{space}/{resource.name}/{name}{'/' * bool(target.part)}{target.part}"
-        asked = self._hooks.before(f"PATCH {path}", f"kubectl {verb}")
+        asked = self._changes.note(f"PATCH {path}", f"kubectl {verb}")
         wanted, text = _wanted({"fieldManager": f"kubectl-{verb.split(maxsplit=1)[0]}"}), json.dumps(patch).encode()
         try:
             self._requests.patch(target, kind, text, wanted)
@@ -220,7 +212,7 @@ class QuickKubectl:
             if refusal.code == 405:
                 self._containers.note(f"kubectl {verb}: PATCH {path}")
             return Answer(1, err=f"{refusal}\n".encode())
-        self._hooks.after(asked)
+        self._changes.after_change(asked)
         return _said(f"{printed.full_name(resource, name)} {done}\n")
 
     def _target(self, words: Sequence[str], namespace: str, part: str = "") -> tuple[Target, Sequence[str]]:
@@ -234,39 +226,25 @@ class QuickKubectl:
         return target, more
 
     async def _label(self, words: Words) -> Answer:
+        """And ``annotate``: ``KEY=VALUE`` and ``KEY-``, each of which changes something."""
         words.only("overwrite")
+        verb, field = words.names[0], "labels" if words.names[0] == "label" else "annotations"
         target, changes = self._target(words.names[1:], words.namespace)
-        patch = self._pairs(target, "labels", changes, overwrite="overwrite" in words.options)
+        before, patch = self._one(target)["metadata"].get(field) or {}, dict[str, str | None]()
+        for change in changes or [""]:
+            pair = re.fullmatch(r"(?s)((?:[a-z0-9.-]+/)?[A-Za-z0-9][A-Za-z0-9_.-]*?)(?:=(.*)|-)", change)
+            if pair is None:
+                raise Unsure
+            key, value = pair.groups()
+            self._doubt(before.get(key) == value)
+            is_kept = before.get(key, value) != value and "overwrite" not in words.options
+            if value is not None and (is_kept or (verb == "label" and not _VALUE.fullmatch(value))):
+                raise Unsure
+            patch[key] = value
         removes = [value is None for value in patch.values()]
-        self._doubt(any(removes) and (not all(removes) or words.options))
-        if not all(_VALUE.fullmatch(value or "") for value in patch.values()):
-            raise Unsure
-        done = "unlabeled" if any(removes) else "labeled"
-        return self._changed(target, "label", {"metadata": {"labels": patch}}, MERGE, done)
-
-    async def _annotate(self, words: Words) -> Answer:
-        words.only("overwrite")
-        target, changes = self._target(words.names[1:], words.namespace)
-        patch = self._pairs(target, "annotations", changes, overwrite="overwrite" in words.options)
-        return self._changed(target, "annotate", {"metadata": {"annotations": patch}}, MERGE, "annotated")
-
-    def _pairs(self, target: Target, field: str, changes: Sequence[str], *, overwrite: bool) -> dict[str, str | None]:
-        """``KEY=VALUE`` and ``KEY-``, each of which changes something."""
-        before = self._one(target)["metadata"].get(field) or {}
-        found: dict[str, str | None] = {}
-        for change in changes:
-            key, equals, value = change.partition("=")
-            key = key if equals else key.removesuffix("-")
-            known = before.get(key)
-            if not re.fullmatch(r"([a-z0-9.-]+/)?[A-Za-z0-9][A-Za-z0-9_.-]*", key) or (not equals and key == change):
-                raise Unsure
-            self._doubt(known == value if equals else known is None)
-            if equals and known not in (None, value) and not overwrite:
-                raise Unsure
-            found[key] = value if equals else None
-        if not found:
-            raise Unsure
-        return found
+        self._doubt(verb == "label" and any(removes) and (not all(removes) or words.options))
+        done = "annotated" if verb != "label" else "unlabeled" if any(removes) else "labeled"
+        return self._changed(target, verb, {"metadata": {field: patch}}, MERGE, done)
 
     async def _cordon(self, words: Words) -> Answer:
         words.only()
@@ -353,9 +331,9 @@ class QuickKubectl:
             raise Unsure
         for target in targets:
             path = f"/api/v1{target.namespace and f'/namespaces/{target.namespace}'}/{target.resource.name}"
-            asked = self._hooks.before(f"DELETE {path}/{target.name}", f"kubectl {words.names[0]}")
+            asked = self._changes.note(f"DELETE {path}/{target.name}", f"kubectl {words.names[0]}")
             self._requests.delete(target, None, _wanted({}))
-            self._hooks.after(asked)
+            self._changes.after_change(asked)
         for target in targets if waits == "true" else ():
             if not await self._becomes(target, seconds or LONG, lambda item: item is None):
                 return Answer(1, err=b"error: timed out waiting for the condition\n")

@@ -4,13 +4,11 @@ from __future__ import annotations
 
 import json
 from collections.abc import Sequence
-from typing import Any
 
+from fake_kube.objects import Object
 from fake_kube.resources import Resource
 from harness.console.quick.jsonpath import find
 from harness.console.quick.words import Unsure
-
-Object = dict[str, Any]
 
 WIDTH, GAP = 6, 3
 """The least width of a column, and what is left free behind its longest cell."""
