@@ -351,21 +351,25 @@ def run(
         with (lab.folder / "output").open("rb") as file:
             file.seek(max(0, file.seek(0, os.SEEK_END) - LONGEST_LOG))
             output = file.read().decode(errors="replace")
-        objects = (one for kind in WITH_WEBHOOKS for one in lab.cluster.kube.store.list(kind))
-        hooked = (
-            one
-            for one in objects
-            if one.get("webhooks") or (one.get("spec", {}).get("conversion") or {}).get("webhook")
-        )
         return Ran(
             *(hit, reasons, changes, output, digest, time.monotonic() - began, stopped(), follower.seen),
             account=f"{running.pod.namespace}/{running.pod.account}" if running and running.pod.account else "",
             refused=tuple(str(act) for _, act in lab.server.access.refused),
             began=start,
             left_out=tuple(running.left_out) if running else (),
-            webhooks=tuple(f"{one['kind']} {one['metadata']['name']}" for one in hooked),
+            webhooks=_webhooks(lab),
             happened=tuple(lab.books.infrastructure.happened),
         )
+
+
+def _webhooks(lab: Stage) -> tuple[str, ...]:
+    """The objects that name a webhook, which a lab never calls."""
+    return tuple(
+        f"{kind} {one['metadata']['name']}"
+        for kind in WITH_WEBHOOKS
+        for one in lab.cluster.kube.store.list(kind)
+        if one.get("webhooks") or (one.get("spec", {}).get("conversion") or {}).get("webhook")
+    )
 
 
 def _reasons(lab: Stage, changes: Sequence[Asked], died: Sequence[int], *, calm: float, over: bool) -> Iterator[Reason]:
