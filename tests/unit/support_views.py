@@ -1,7 +1,7 @@
 """Builders of cluster views: a healthy Kube-OVN cluster, and everything that can be wrong with one.
 
 :class:`Cluster` is a mutable description; :meth:`Cluster.view` freezes one instant of it. The runner's stub world
-(``support_executor``) moves the same description forward in time.
+(``support_executor``) changes the same description.
 """
 
 from __future__ import annotations

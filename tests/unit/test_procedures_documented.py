@@ -8,10 +8,9 @@ from dataclasses import replace
 from pathlib import Path
 
 import pytest
-from support_executor import World
 from support_golden import check, commands, render
 from support_views import Cluster, healthy, names_of, page_cluster, page_cluster_without_node2
-from support_worlds import run
+from support_worlds import Lab, end_of, run
 
 from harness.cluster import ClusterView, Database
 from harness.errors import BadInput
@@ -120,39 +119,30 @@ def test_the_page_checks_nothing() -> None:
 
 
 def test_a_patient_reader_removes_and_adds_but_writes_stop_while_two_members_restart() -> None:
-    world = World(healthy(3))
+    world = Lab(3).restart(C)
     plan = documented.remove(world.view(), C)
     kicked = [s.address for s in plan.steps if isinstance(s, Kick)]
     Runner(world, plan).run()
     assert kicked == ["172.18.0.5"] * 2
-    assert [len(raft.servers) for raft in world.cluster.raft.values()] == [2, 2]
-    assert world.leaderless, "the rollout restarts both members of a two-member cluster"
+    assert world.sizes() == [2, 2]
+    assert world.stalled, "the rollout restarts both members of a two-member cluster"
 
 
 def test_a_reader_in_a_hurry_loses_a_healthy_pod() -> None:
     # Scaled down before Kubernetes has noticed the kick: the most recently Ready pod goes, not the kicked one's.
-    cluster = healthy(3)
-    cluster.put_pod(cluster.pod_on(B).name, ready_since=900.0)
-    world = World(cluster)
-    gone: list[str] = []
-
-    def look() -> None:
-        gone.extend(p.node or "" for p in world.cluster.central() if p.terminating)
-
-    for second in range(1, 4):
-        world.at(second, look)
+    world = Lab(3).restart(B)
     plan = documented.remove(world.view(), C)
     up_to_scale = plan.steps[: plan.steps.index(Scale("ovn-central", 2)) + 1]
     Runner(world, replace(plan, steps=up_to_scale)).run()
-    world.sleep(5)
-    assert set(gone) == {B}
-    assert world.leaderless
+    world.idle(10)
+    assert [node for node in (A, B, C) if world.pod_on(node) is None] == [B]
+    assert world.stalled
 
 
 def test_adding_makes_three_again() -> None:
-    world, _ = run(healthy(2, 1), lambda view: documented.add(view, C))
-    assert [len(raft.servers) for raft in world.cluster.raft.values()] == [3, 3]
-    assert {p.node for p in world.cluster.central()} == {A, B, C}
+    world, _ = run(Lab(2, 1), lambda view: documented.add(view, C))
+    assert world.sizes() == [3, 3]
+    assert [node for node, _ in end_of(world).pods] == [A, B, C]
 
 
 @pytest.mark.parametrize(
@@ -180,7 +170,7 @@ def test_a_replacement_is_the_pages_removal_and_then_its_addition() -> None:
     assert (plan.procedure, plan.verb, plan.old, plan.new) == ("documented", "replace", plan.old, plan.new)
     removal = documented.remove(cluster.view(), A)
     assert plan.steps[: len(removal.steps)] == removal.steps
-    world, _ = run(healthy(3, 1), lambda view: documented.remove(view, A))
+    world, _ = run(Lab(3, 1), lambda view: documented.remove(view, A))
     addition = documented.add(world.view(), D)
     assert plan.steps[len(removal.steps) :] == addition.steps, "what the page says once the old node is out"
 

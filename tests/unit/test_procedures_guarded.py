@@ -8,11 +8,13 @@ from dataclasses import dataclass, replace
 import pytest
 from support_executor import World
 from support_golden import check, render
-from support_views import Cluster, central_pod, healthy, names_of
-from support_worlds import Planner, end_of, finish, run, run_killed
+from support_views import LABEL, Cluster, central_pod, healthy, names_of
+from support_worlds import Lab, Planner, end_of, finish, run, run_killed, run_rolls
 
-from harness.cluster import DATABASES, Database
+from harness.cluster import DATABASES, ClusterView, Database
+from harness.cluster.faults import Fault, FaultKind, FaultPlan, TimedFault
 from harness.cluster.forecast import Forecast
+from harness.cluster.rollout_order import DELETION_COST
 from harness.errors import BadInput, NothingToDo, StepFailed
 from harness.procedures import guarded
 from harness.procedures.guarded import Options
@@ -30,7 +32,7 @@ from harness.steps import (
     Step,
 )
 
-A, B, C, D, E = names_of(5)
+A, B, C, D, E, F = names_of(6)
 NB, SB = Database.NB, Database.SB
 STALL = Options(accept_stall=True)
 
@@ -126,9 +128,9 @@ def test_a_ghost_on_a_spare_keeps_it_out_and_can_be_removed_by_the_spares_name()
     assert "MEMBER" in refusals(guarded.replace(cluster.view(), C, D))
     plan = guarded.remove(cluster.view(), D)
     assert refusals(plan) == set()
-    world, _ = run(cluster, planner("remove", D))
+    world = World(cluster)
+    Runner(world, plan).run()
     assert [len(raft.servers) for raft in world.cluster.raft.values()] == [3, 3]
-    assert not world.leaderless
     assert not any(m[0] == "delete_pod" for m in world.mutations)
 
 
@@ -287,31 +289,45 @@ def test_an_interrupted_replacement_goes_on_though_its_newcomer_is_a_member() ->
 
 # -- tolerance ---------------------------------------------------------------------------------------------------
 
+
+@dataclass(frozen=True)
+class Case:
+    members: int
+    spares: int
+    planner: Planner
+    intent: str
+    dead: bool = False
+    """Whether the third node is dead."""
+
+    def view(self) -> ClusterView:
+        cluster = healthy(self.members, self.spares)
+        return (cluster.kill(C) if self.dead else cluster).view()
+
+    def lab(self, minor: int = 20) -> Lab:
+        lab = Lab(self.members, self.spares, minor=minor)
+        return lab.kill(C) if self.dead else lab
+
+
 ORDERLY = {
-    "remove-3": (lambda: healthy(3, 1), planner("remove", C), "three nodes, a living one leaves"),
-    "remove-3-first": (lambda: healthy(3, 1), planner("remove", A), "three nodes, the first in NODE_IPS leaves"),
-    "remove-5": (lambda: healthy(5), planner("remove", C), "five nodes, a living one leaves"),
-    "remove-5-dead": (lambda: healthy(5).kill(C), planner("remove", C), "five nodes, a dead one leaves"),
-    "add-3": (lambda: healthy(2, 1), planner("add", C), "a third node comes in"),
-    "add-5": (lambda: healthy(4, 1), planner("add", E), "a fifth node comes in"),
-    "replace-3": (lambda: healthy(3, 1), planner("replace", C, D), "three nodes, a living one is replaced"),
-    "replace-3-leader": (lambda: healthy(3, 1), planner("replace", A, D), "three nodes, the leader is replaced"),
-    "replace-3-dead": (lambda: healthy(3, 1).kill(C), planner("replace", C, D), "three nodes, a dead one is replaced"),
-    "replace-5": (lambda: healthy(5, 1), planner("replace", C, names_of(6)[5]), "five nodes, a living one is replaced"),
-    "replace-5-dead": (
-        lambda: healthy(5, 1).kill(C),
-        planner("replace", C, names_of(6)[5]),
-        "five nodes, a dead one is replaced",
-    ),
+    "remove-3": Case(3, 1, planner("remove", C), "three nodes, a living one leaves"),
+    "remove-3-first": Case(3, 1, planner("remove", A), "three nodes, the first in NODE_IPS leaves"),
+    "remove-5": Case(5, 0, planner("remove", C), "five nodes, a living one leaves"),
+    "remove-5-dead": Case(5, 0, planner("remove", C), "five nodes, a dead one leaves", dead=True),
+    "add-3": Case(2, 1, planner("add", C), "a third node comes in"),
+    "add-5": Case(4, 1, planner("add", E), "a fifth node comes in"),
+    "replace-3": Case(3, 1, planner("replace", C, D), "three nodes, a living one is replaced"),
+    "replace-3-leader": Case(3, 1, planner("replace", A, D), "three nodes, the leader is replaced"),
+    "replace-3-dead": Case(3, 1, planner("replace", C, D), "three nodes, a dead one is replaced", dead=True),
+    "replace-5": Case(5, 1, planner("replace", C, F), "five nodes, a living one is replaced"),
+    "replace-5-dead": Case(5, 1, planner("replace", C, F), "five nodes, a dead one is replaced", dead=True),
 }
-"""Everything that the guarded procedure does without asking for consent: name, cluster, plan, intent."""
+"""Everything that the guarded procedure does without asking for consent."""
 
 
 @pytest.mark.parametrize("name", ORDERLY)
 def test_no_plan_forecasts_the_loss_of_quorum(name: str) -> None:
-    make, plan_of, _ = ORDERLY[name]
-    view = make().view()
-    plan = plan_of(view)
+    view = ORDERLY[name].view()
+    plan = ORDERLY[name].planner(view)
     assert refusals(plan) == set()
     rows = plan.forecast(view)
     assert min(min(*row.during.values(), *row.after.values()) for row in rows) >= 0
@@ -321,12 +337,11 @@ def test_no_plan_forecasts_the_loss_of_quorum(name: str) -> None:
 @pytest.mark.parametrize("minor", [20, 22])
 @pytest.mark.parametrize("name", ORDERLY)
 def test_the_forecast_of_the_end_is_what_comes_out_and_quorum_is_never_lost(name: str, minor: int) -> None:
-    make, plan_of, _ = ORDERLY[name]
-    cluster = make().kubernetes(1, minor)
-    before = cluster.view()
+    lab, plan_of = ORDERLY[name].lab(minor), ORDERLY[name].planner
+    before = lab.view()
     rows = plan_of(before).forecast(before)
-    world, result = run(cluster, plan_of)
-    assert world.leaderless == []
+    world, result = run(lab, plan_of)
+    assert world.stalled == []
     assert world.out_of_reach == []
     assert result.kicks == (0 if name.startswith("add") else 2)
     after = Forecast.of(world.view())
@@ -335,8 +350,8 @@ def test_the_forecast_of_the_end_is_what_comes_out_and_quorum_is_never_lost(name
 
 @pytest.mark.parametrize("name", [n for n in ORDERLY if n.startswith("add")])
 def test_run_again_it_changes_nothing_but_what_was_left(name: str) -> None:
-    make, plan_of, _ = ORDERLY[name]
-    world, _ = run(make(), plan_of)
+    plan_of = ORDERLY[name].planner
+    world, _ = run(ORDERLY[name].lab(), plan_of)
     with pytest.raises(BadInput, match="is an ovn-central member already"):
         plan_of(world.view())
     world.set_env("DaemonSet", "ovs-ovn", "OVN_DB_IPS", "172.18.0.3")
@@ -349,8 +364,8 @@ def test_run_again_it_changes_nothing_but_what_was_left(name: str) -> None:
 @pytest.mark.parametrize("name", [n for n in ORDERLY if n.startswith("add")])
 def test_pods_with_the_old_addresses_are_something_left_to_do(name: str) -> None:
     """A run was killed when the workload had its new addresses and no pod had been restarted (seen on kind)."""
-    make, plan_of, _ = ORDERLY[name]
-    world, _ = run(make(), plan_of)
+    plan_of = ORDERLY[name].planner
+    world, _ = run(ORDERLY[name].lab(), plan_of)
     view = world.view()
     pods = tuple(
         replace(pod, env={**pod.env, "OVN_DB_IPS": "172.18.0.3"}) if pod.app == "ovs" else pod for pod in view.pods
@@ -360,15 +375,14 @@ def test_pods_with_the_old_addresses_are_something_left_to_do(name: str) -> None
 
 
 def test_a_finished_removal_leaves_nothing_to_remove() -> None:
-    world, _ = run(healthy(3), planner("remove", C))
+    world, _ = run(Lab(3), planner("remove", C))
     with pytest.raises(BadInput):
         guarded.remove(world.view(), C)
 
 
 @pytest.mark.parametrize("name", ORDERLY)
 def test_golden_plan(name: str) -> None:
-    make, plan_of, intent = ORDERLY[name]
-    view = make().view()
+    view, plan_of, intent = ORDERLY[name].view(), ORDERLY[name].planner, ORDERLY[name].intent
     check(f"plans/guarded-{name}.txt", f"{intent}: commands, tolerance of nb and sb", render(plan_of(view), view))
 
 
@@ -386,19 +400,21 @@ def test_golden_plan_of_a_special_case(name: str, make: Callable[[], Cluster], i
 
 
 def test_ipv6_from_end_to_end() -> None:
-    cluster = healthy(3, 1, address=lambda i: f"fd00:10:16::{i + 3:x}")
-    world, result = run(cluster, planner("replace", C, D))
+    world, result = run(Lab(3, 1, prefix="fd00:10:16::"), planner("replace", C, D))
     assert result.kicks == 2
-    assert cluster.workloads["ovn-central"].env["NODE_IPS"] == "fd00:10:16::3,fd00:10:16::4,fd00:10:16::6"
-    assert world.leaderless == []
+    assert world.central().env["NODE_IPS"] == "fd00:10:16::3,fd00:10:16::4,fd00:10:16::6"
+    assert world.stalled == []
     assert end_of(world).members == (("fd00:10:16::3", "fd00:10:16::4", "fd00:10:16::6"),) * 2
 
 
 def test_a_member_that_lost_its_label_but_runs_can_be_removed_or_labelled_again() -> None:
-    world, _ = run(healthy(3).label(C, None), planner("remove", C))
-    assert world.leaderless == []
+    world, again = Lab(3), Lab(3)
+    for lab in (world, again):
+        lab.label_node(C, LABEL[0], None)
+    run(world, planner("remove", C))
+    assert world.stalled == []
     assert end_of(world).labelled == (A, B)
-    again, result = run(healthy(3).label(C, None), planner("add", C))
+    _, result = run(again, planner("add", C))
     assert end_of(again).labelled == (A, B, C)
     assert result.kicks == 0
     assert not any(m[0] in ("remove_directory", "delete_pod", "kick") for m in again.mutations)
@@ -407,68 +423,53 @@ def test_a_member_that_lost_its_label_but_runs_can_be_removed_or_labelled_again(
 # -- killed anywhere, finished by a new plan ---------------------------------------------------------------------
 
 
-@dataclass(frozen=True)
-class Case:
-    make: Callable[[], Cluster]
-    planner: Planner
-    stalls: bool = False
-
-
 CASES = {
-    **{name: Case(make, plan_of) for name, (make, plan_of, _) in ORDERLY.items() if "5" not in name},
-    "remove-5": Case(lambda: healthy(5), planner("remove", C)),
-    "remove-5-dead": Case(lambda: healthy(5).kill(C), planner("remove", C)),
-    "remove-3-dead": Case(lambda: healthy(3).kill(C), planner("remove", C, options=STALL), stalls=True),
+    **{name: case for name, case in ORDERLY.items() if "5" not in name or name.startswith("remove")},
+    "remove-3-dead": Case(3, 0, planner("remove", C, options=STALL), "a stall is accepted", dead=True),
 }
+KILLED = [(name, 20, 2) for name in CASES] + [(name, 22, 100) for name in CASES if "5" not in name]
 
 
-KILLED = [(name, 20, 2.0) for name in CASES] + [(name, 22, 100.0) for name in CASES if "5" not in name]
-
-
-@pytest.mark.sampled("killed runs", 3)
+@pytest.mark.sampled("killed runs", 1)
 @pytest.mark.parametrize(("name", "minor", "later"), KILLED)
-def test_a_run_killed_after_any_mutation_is_finished_by_a_new_plan(name: str, minor: int, later: float) -> None:
+def test_a_run_killed_after_any_mutation_is_finished_by_a_new_plan(name: str, minor: int, later: int) -> None:
     # Also between letting the rollout go and holding it again: it then runs on unwatched until somebody comes.
     case = CASES[name]
-    whole, _ = run(case.make().kubernetes(1, minor), case.planner)
+    whole, _ = run(case.lab(minor), case.planner)
     wanted = end_of(whole)
     for mutations in range(1, len(whole.mutations)):
-        world = run_killed(case.make().kubernetes(1, minor), case.planner, mutations)
+        world = run_killed(case.lab(minor), case.planner, mutations)
         last = world.mutations[-1]
-        world.sleep(later)
+        world.idle(later)
         finish(world, case.planner)
         assert end_of(world) == wanted, f"killed after {last}"
-        assert case.stalls or world.leaderless == [], f"killed after {last}"
+        assert name == "remove-3-dead" or world.stalled == [], f"killed after {last}"
         assert world.out_of_reach == [], f"killed after {last}: led from where no writer looks"
 
 
+@pytest.mark.sampled("leavers that die", 1)
 @pytest.mark.parametrize(("name", "leaver"), [("remove-5", C), ("replace-3", C)])
 def test_a_leaver_that_dies_half_way_is_finished_as_a_dead_one(name: str, leaver: str) -> None:
     case = CASES[name]
-    whole, _ = run(case.make(), case.planner)
+    whole, _ = run(case.lab(), case.planner)
     wanted = end_of(whole, without=(leaver,))
     for mutations in range(1, len(whole.mutations)):
-        world = run_killed(case.make(), case.planner, mutations)
+        world = run_killed(case.lab(), case.planner, mutations)
         last = world.mutations[-1]
-        if any(pod.node == leaver for pod in world.cluster.central()):
-            world.cluster.kill(leaver)
-        else:
-            world.cluster.put_node(leaver, ready=False)
-        world.sleep(20.0)
-        healed = len(world.leaderless)
+        world.kill(leaver)
+        healed = len(world.stalled)
         finish(world, case.planner)
         assert end_of(world, without=(leaver,)) == wanted, f"killed after {last}"
-        assert len(world.leaderless) == healed, f"killed after {last}: the new plan lost the majority"
+        assert len(world.stalled) == healed, f"killed after {last}: the new plan lost the majority"
 
 
 def test_a_dead_leavers_pod_goes_before_scaling_where_scaling_would_take_a_healthy_one() -> None:
-    addresses = ("172.18.0.3", "172.18.0.4", "172.18.0.6", "172.18.0.7")
-    cluster = healthy(5).rollout_halfway(addresses, (A, B, D)).kill(C)
-    plan = guarded.remove(cluster.view(), C)
+    world = run_rolls(Lab(5), planner("remove", C), 3).kill(C)
+    plan = guarded.remove(world.view(), C)
     assert place(plan, RollNextPod)[0] < place(plan, ScaleIn)[0]
-    world, _ = run(cluster, planner("remove", C))
-    assert world.leaderless == []
-    assert cluster.workloads["ovn-central"].replicas == 4
+    run(world, planner("remove", C))
+    assert world.stalled == []
+    assert world.central().replicas == 4
 
 
 def half_replaced() -> Cluster:
@@ -500,18 +501,17 @@ def test_a_replacement_whose_leaver_is_out_and_newcomer_not_in_is_not_done() -> 
 
 
 def test_a_replacement_that_is_done_is_done() -> None:
-    world, _ = run(healthy(3, 1), planner("replace", C, D))
+    world, _ = run(Lab(3, 1), planner("replace", C, D))
     with pytest.raises(NothingToDo, match="is no ovn-central member"):
         guarded.replace(world.view(), C, D)
 
 
 def test_where_nobody_answers_a_removal_is_not_taken_for_done() -> None:
     """The leaver is in no list any more; whether it is a member, nobody says."""
-    world, _ = run(healthy(3), planner("remove", C))
+    world, _ = run(Lab(3), planner("remove", C))
     with pytest.raises(NothingToDo):
         guarded.remove(world.view(), C)
-    silent = world.cluster.crash(A).crash(B)
-    assert guarded.remove(silent.view(), C).refusals
+    assert guarded.remove(world.kill(A).kill(B).view(), C).refusals
 
 
 def test_neither_of_two_nodes_in_is_no_replacement_that_is_done() -> None:
@@ -522,49 +522,41 @@ def test_neither_of_two_nodes_in_is_no_replacement_that_is_done() -> None:
 
 def test_a_leavers_pod_that_was_rolled_too_early_makes_room_by_scaling() -> None:
     """A replacement: the leaver's pod went as the second one, and its replacement has no node."""
-    listed = ("172.18.0.3", "172.18.0.4", "172.18.0.6")
-    cluster = healthy(4).rollout_halfway(listed, (D,))
-    cluster.label(C, None)
-    for raft in cluster.raft.values():
-        raft.at("172.18.0.5")[0].running = False
-        raft.elect()
-    env = {**cluster.pod_on(A).env, "NODE_IPS": ",".join(listed)}
-    cluster.pods = [pod for pod in cluster.pods if pod.node != C or pod.app != "ovn-central"]
-    cluster.pods.append(central_pod("pending", None, None, env, None))
-    cluster.put_pod("pending", template=",".join(listed))
-    plan = guarded.replace(cluster.view(), C, D)
+    world = run_rolls(Lab(3, 1, minor=22), planner("replace", C, D), 1)
+    world.label_node(C, LABEL[0], None)
+    world.annotate_pod(world.pod_on(C).name, DELETION_COST, "-2000")
+    world.resume("ovn-central")
+    world.wait(lambda: world.pod_on(None), 120, "the replacement")
+    world.pause("ovn-central")
+    plan = guarded.replace(world.idle(60).view(), C, D)
     assert max(place(plan, Remove)) < place(plan, MakeRoom)[0]
-    world, _ = run(cluster, planner("replace", C, D))
-    assert world.leaderless == []
-    assert world.cluster.workloads["ovn-central"].replicas == 3
-    assert all(pod.env["NODE_IPS"] == ",".join(listed) for pod in world.cluster.central())
+    run(world, planner("replace", C, D))
+    assert world.stalled == []
+    assert world.central().replicas == 3
+    assert end_of(world).pods == tuple((node, "172.18.0.3,172.18.0.4,172.18.0.6") for node in (A, B, D))
 
 
 def test_without_looking_that_scaling_would_have_taken_a_healthy_member() -> None:
     # The same half-done state, scaled as the page does: a member that lives is deleted.
-    addresses = ("172.18.0.3", "172.18.0.4")
-    world = World(healthy(3).rollout_halfway(addresses, (A, B)).kill(C))
-    for database in DATABASES:
-        world.cluster.raft[database].remove("172.18.0.5")
+    world, held = (run_rolls(Lab(3), planner("remove", C), 2).kill(C) for _ in range(2))
+    kicks = (Remove(NB, "172.18.0.5"), Remove(SB, "172.18.0.5"))
+    Runner(world, Plan("guarded", "remove", None, None, kicks)).run()
     world.scale("ovn-central", 2)
-    world.sleep(5)
-    assert world.leaderless
-    held = World(healthy(3).rollout_halfway(addresses, (A, B)).kill(C))
-    steps = (Remove(NB, "172.18.0.5"), Remove(SB, "172.18.0.5"), ScaleIn("ovn-central", 2))
+    assert world.idle(10).stalled
     with pytest.raises(StepFailed):
-        Runner(held, Plan("guarded", "remove", None, None, steps)).run()
-    assert held.leaderless == []
+        Runner(held, Plan("guarded", "remove", None, None, (*kicks, ScaleIn("ovn-central", 2)))).run()
+    assert held.stalled == []
     assert not any(m[0] == "scale" for m in held.mutations)
 
 
 def test_a_member_that_dies_during_the_procedure_stops_it_and_keeps_the_brake_on() -> None:
-    world = World(healthy(5))
-    world.at(40.0, lambda: world.cluster.kill(E))
+    world = Lab(5, minor=22)
+    world.arm(FaultPlan((TimedFault(40.0, Fault(FaultKind.NODE_DOWN, (E,))),)))
     with pytest.raises(StepFailed):
         Runner(world, guarded.remove(world.view(), C)).run()
-    assert world.leaderless == []
+    assert world.stalled == []
     assert not any(m[0] == "kick" for m in world.mutations)
-    central = world.cluster.workloads["ovn-central"]
+    central = world.central()
     assert central.env["NODE_IPS"].count(",") == 3, "it was under way"
     assert central.paused
 

@@ -5,15 +5,18 @@ from __future__ import annotations
 import re
 from collections.abc import Callable
 from dataclasses import replace
+from functools import partial
 
 import pytest
 from support_executor import World
 from support_views import DIRECTORY, LABEL, Cluster, central_pod, healthy, names_of, server_id
+from support_worlds import Lab
 
 from harness.cluster import ClusterView, Database, Fact, NodeFiles, Pod, rollout_order
 from harness.cluster.forecast import Forecast
 from harness.errors import Inconclusive, Refused, StepFailed
 from harness.executor import Reply, WaitTimeout
+from harness.executors.cluster import environment_patch
 from harness.procedures.plan import Plan
 from harness.runner import run
 from harness.steps import (
@@ -385,12 +388,12 @@ def test_in_the_middle_of_a_rollout_the_bigger_replica_set_shrinks() -> None:
 
 
 def test_on_1_20_older_pods_are_restarted_until_the_leaver_is_the_oldest() -> None:
-    world = World(healthy(3))
+    world = Lab(3).restart(B, C)
     step = KeepPodForLast(C)
     assert not step.satisfied(world.view())
     commands = [re.split(" -c |  #", line)[0] for line in step.commands(world.view())]
     expected = []
-    for pod in (world.cluster.pod_on(name).name for name in (A, B)):
+    for pod in (world.pod_on(name).name for name in (A, B)):
         expected += [f"kubectl {verb} -n kube-system {pod}" for verb in ("exec", "exec", "delete pod")]
         expected.append("kubectl wait pod -n kube-system -l app=ovn-central --for=condition=Ready --timeout=600s")
         expected.append("kubectl ko nb status; kubectl ko sb status")
@@ -398,8 +401,8 @@ def test_on_1_20_older_pods_are_restarted_until_the_leaver_is_the_oldest() -> No
     run(world, plan(step))
     assert [m[0] for m in world.mutations].count("delete_pod") == 2
     assert step.satisfied(world.view())
-    assert not world.leaderless
-    changed = world.cluster.set_env("ovn-central", "NODE_IPS", ",".join(AFTER)).view()
+    assert not world.stalled
+    changed = world.roll_by_hand(AFTER).view()
     workload = changed.workload("ovn-central")
     assert workload is not None
     assert rollout_order.goes_last(changed, workload, C)
@@ -437,11 +440,11 @@ def test_on_1_22_a_cost_is_set_and_nothing_restarted() -> None:
 
 
 def test_where_nobody_told_the_release_a_cost_is_set_and_the_leavers_pod_becomes_the_oldest() -> None:
-    class Untold(World):
+    class Untold(Lab):
         def view(self) -> ClusterView:
             return replace(super().view(), unknown=frozenset({Fact.KUBERNETES}))
 
-    world = Untold(healthy(3))
+    world = Untold(3).restart(B, C)
     step = KeepPodForLast(C)
     run(world, plan(step))
     assert [m[0] for m in world.mutations if m[0] != "move_leadership"] == ["annotate_pod", "delete_pod", "delete_pod"]
@@ -460,8 +463,17 @@ def rolling(cluster: Cluster, addresses: tuple[str, ...] = ("172.18.0.4", "172.1
     return cluster.rollout_halfway(addresses, ())
 
 
+def about_to_roll(minor: int = 20, *, leads: tuple[Database, ...] = ()) -> Lab:
+    """:func:`rolling` in the simulator. B's pod is the next to go; B ``leads`` these databases, and A the others."""
+    lab = Lab(3, minor=minor).restart(C, B)
+    for database in leads:
+        lab.move_leadership(database, A)
+    lab.sleep(600)  # from 1.22 on, ages count by their logarithms
+    return lab.roll_by_hand(("172.18.0.4", "172.18.0.5"))
+
+
 def test_exactly_one_pod_is_replaced_and_the_rollout_held_again() -> None:
-    world = World(rolling(healthy(3)))
+    world = about_to_roll()
     run(world, plan(RollNextPod(1, 3, last=A)))
     world.sleep(120)
     view = world.view()
@@ -469,29 +481,30 @@ def test_exactly_one_pod_is_replaced_and_the_rollout_held_again() -> None:
     assert workload is not None
     assert workload.paused
     assert len(rollout_order.outdated(view, workload)) == 2
-    assert not world.leaderless
+    assert not world.stalled
 
 
 def test_the_victims_leaderships_are_moved_away_first() -> None:
-    cluster = rolling(healthy(3)).lead(NB, C).lead(SB, C)
-    world = World(cluster)
+    world = about_to_roll(leads=(NB, SB))
     run(world, plan(RollNextPod(1, 3, last=A)))
     assert [m for m in world.mutations if m[0] == "move_leadership"] == [
-        ("move_leadership", NB, C),
-        ("move_leadership", SB, C),
+        ("move_leadership", NB, B),
+        ("move_leadership", SB, B),
     ]
     assert [m[0] for m in world.mutations].index("resume") == 2
 
 
 @pytest.mark.parametrize("minor", [21, 22])
 def test_the_victim_is_chosen_where_chance_would_take_another(minor: int) -> None:
-    """B's and C's pods are alike to a ReplicaSet from 1.22 on. When C's is rolled, A's cost leaves B's alone."""
-    cluster = rolling(healthy(3).kubernetes(1, minor)).lead(NB, C)
-    world, victim = World(cluster.put_pod(cluster.pod_on(A).name, annotations=COST)), cluster.pod_on(C).name
+    """B's and C's pods are alike to a ReplicaSet from 1.22 on. When B's is rolled, A's cost leaves C's alone."""
+    world = about_to_roll(minor, leads=(NB,))
+    victim = world.pod_on(B).name
+    world.annotate_pod(world.pod_on(A).name, rollout_order.DELETION_COST, str(rollout_order.KEEP_COST))
+    world.mutations.clear()
     run(world, plan(RollNextPod(1, 3, last=A), RollNextPod(2, 3, last=A)))
     asked = [m for m in world.mutations if m[0] in ("annotate_pod", "move_leadership", "resume")]
     chosen = [("annotate_pod", victim, rollout_order.DELETION_COST, "-1000")] if minor == 22 else []
-    assert asked == [*chosen, ("move_leadership", NB, C), ("resume", "ovn-central"), ("resume", "ovn-central")]
+    assert asked == [*chosen, ("move_leadership", NB, B), ("resume", "ovn-central"), ("resume", "ovn-central")]
 
 
 def test_handing_over_two_databases_takes_no_longer_than_the_elections() -> None:
@@ -545,19 +558,19 @@ def fail() -> None:
 
 def test_a_pause_that_came_before_the_new_pod_object_is_made_good() -> None:
     cluster = rolling(healthy(3)).kubernetes(1, 22)
-    victim = cluster.pod_on(C)
-    cluster.pods.remove(victim)
+    cluster.pods.remove(cluster.pod_on(C))
     for raft in cluster.raft.values():
         raft.servers[2].running = False
-    world = World(cluster)
     step = RollNextPod(1, 3, last=A)
-    assert step.stage(world.view()) is not Stage.OUTDATED
-    assert not step.satisfied(world.view())
+    assert step.stage(cluster.view()) is not Stage.OUTDATED
+    assert not step.satisfied(cluster.view())
     assert seen(step, cluster) == ""
+    world = about_to_roll()
+    world.delete_pod(world.pod_on(B).name)
     run(world, plan(step))
     assert "resume" in [m[0] for m in world.mutations]
-    assert cluster.workloads["ovn-central"].paused
-    assert not world.leaderless
+    assert world.central().paused
+    assert not world.stalled
 
 
 def test_a_rollout_that_was_left_running_is_only_paused_if_the_pod_is_done() -> None:
@@ -655,10 +668,13 @@ def joining(cluster: Cluster) -> Cluster:
 
 
 def test_a_newcomers_pod_goes_first() -> None:
-    world = World(joining(healthy(3, 1)))
+    world = Lab(3, 1)
+    world.label_node(D, *LABEL)
+    world.scale("ovn-central", 4)
+    world.idle(30).roll_by_hand(NEW)
     run(world, plan(RollNextPod(1, 4, newcomer="172.18.0.6")))
-    assert [len(raft.servers) for raft in world.cluster.raft.values()] == [4, 4]
-    assert all(world.cluster.pod_on(name).env["NODE_IPS"] != ",".join(NEW) for name in (A, B, C))
+    assert world.sizes() == [4, 4]
+    assert all(world.pod_on(name).env["NODE_IPS"] != ",".join(NEW) for name in (A, B, C))
 
 
 def test_it_is_not_let_go_while_a_live_members_pod_would_be_taken_instead() -> None:
@@ -716,29 +732,31 @@ def test_what_a_roll_costs() -> None:
 # -- clients -----------------------------------------------------------------------------------------------------
 
 
-def ovs(cluster: Cluster, strategy: str) -> World:
-    cluster.put_workload("ovs-ovn", strategy=strategy)
-    cluster.set_env("ovs-ovn", "OVN_DB_IPS", ",".join(AFTER))
-    return World(cluster)
+def ovs(lab: Lab, strategy: str) -> Lab:
+    template = lab.objects.find("DaemonSet", "kube-system", "ovs-ovn")
+    changed = environment_patch(template, "OVN_DB_IPS", ",".join(AFTER))
+    changed |= {"updateStrategy": {"type": strategy, "rollingUpdate": None}}
+    lab.objects.patch("DaemonSet", "kube-system", "ovs-ovn", {"spec": changed})
+    return lab.idle(1)
 
 
-def deleted(world: World) -> int:
+def deleted(world: Lab | World) -> int:
     return sum(1 for m in world.mutations if m[0] == "delete_pod")
 
 
 def test_a_rolling_update_is_only_watched() -> None:
-    world = ovs(healthy(3), "RollingUpdate")
+    world = ovs(Lab(3), "RollingUpdate")
     run(world, plan(RestartOutdated("ovs-ovn")))
     assert deleted(world) == 0
-    assert {p.env["OVN_DB_IPS"] for p in world.cluster.pods if p.app == "ovs"} == {",".join(AFTER)}
+    assert {p.env["OVN_DB_IPS"] for p in world.view().pods if p.app == "ovs"} == {",".join(AFTER)}
 
 
 def test_on_delete_is_restarted_one_node_at_a_time() -> None:
-    world = ovs(healthy(3), "OnDelete")
+    world = ovs(Lab(3), "OnDelete")
     down: list[int] = []
 
     def count(_mutation: tuple[object, ...]) -> None:
-        down.append(sum(1 for p in world.cluster.pods if p.app == "ovs" and not p.ready))
+        down.append(sum(1 for p in world.view().pods if p.app == "ovs" and (p.terminating or not p.ready)))
 
     world.after = count
     run(world, plan(RestartOutdated("ovs-ovn")))
@@ -747,10 +765,12 @@ def test_on_delete_is_restarted_one_node_at_a_time() -> None:
 
 
 def test_on_delete_is_restarted_in_lots() -> None:
-    world = ovs(healthy(5), "OnDelete")
+    world = ovs(Lab(5), "OnDelete")
+    times: set[float] = set()
+    world.after = lambda _: times.add(world.now())
     run(world, plan(RestartOutdated("ovs-ovn", at_once=2)))
     assert deleted(world) == 5
-    assert world.now() < 4 * 10, "three lots"
+    assert len(times) == 3, "three lots"
     assert RestartOutdated("ovs-ovn").satisfied(world.view())
 
 
@@ -786,14 +806,10 @@ def test_agents_that_roll_by_themselves_are_watched_for_hours() -> None:
 
 def test_a_rollout_is_awaited_as_long_as_it_goes_on() -> None:
     """Longer than the deadline, which is for one node."""
-    world = ovs(healthy(3), "RollingUpdate")
-    slow = world._daemonset
-
-    def one_in_a_while(app: str, env: dict[str, str], *, rolling: bool) -> None:
-        if world.now() % 600 < 5:
-            slow(app, env, rolling=rolling)
-
-    world._daemonset = one_in_a_while  # type: ignore[method-assign]
+    cluster = healthy(3).set_env("ovs-ovn", "OVN_DB_IPS", ",".join(AFTER))
+    world = World(cluster, still=True)
+    for number in range(3):
+        world.at(600 * (number + 1), partial(cluster.put_pod, f"ovs-ovn-{number}", env={"OVN_DB_IPS": ",".join(AFTER)}))
     run(world, plan(RestartOutdated("ovs-ovn")))
     assert world.now() > RestartOutdated.deadline
 
@@ -807,31 +823,29 @@ def test_a_plan_that_was_saved_before_there_were_lots_is_the_same() -> None:
 
 
 def test_a_dead_node_does_not_keep_the_living_from_the_new_addresses() -> None:
-    world = ovs(healthy(3).kill(C), "RollingUpdate")
+    world = ovs(Lab(3).kill(C), "RollingUpdate")
     run(world, plan(RestartOutdated("ovs-ovn")))
-    assert {p.node: p.env["OVN_DB_IPS"] for p in world.cluster.pods if p.app == "ovs" and p.node != C} == {
+    assert {p.node: p.env["OVN_DB_IPS"] for p in world.view().pods if p.app == "ovs" and p.node != C} == {
         A: ",".join(AFTER),
         B: ",".join(AFTER),
     }
 
 
 def test_a_pod_that_comes_back_old_is_not_restarted_for_ever() -> None:
-    world = ovs(healthy(3), "OnDelete")
-    world.cluster.set_env("ovs-ovn", "ENABLE_SSL", "false")  # the template has what no container shows
-    world._daemonset = stubborn(world)  # type: ignore[method-assign]
+    cluster = healthy(3).put_workload("ovs-ovn", strategy="OnDelete").set_env("ovs-ovn", "OVN_DB_IPS", ",".join(AFTER))
+    world = World(cluster, still=True)
+
+    def comes_back(_mutation: tuple[object, ...]) -> None:
+        cluster.pods = [
+            replace(pod, name=f"{pod.name}x", terminating=False, ready=True) if pod.terminating else pod
+            for pod in cluster.pods
+        ]
+
+    world.after = comes_back
     with pytest.raises(StepFailed) as caught:
         run(world, plan(RestartOutdated("ovs-ovn")))
     assert "came back with the old addresses" in caught.value.seen
     assert deleted(world) <= 6
-
-
-def stubborn(world: World) -> Callable[..., None]:
-    inner = World._daemonset
-
-    def make(app: str, env: dict[str, str], *, rolling: bool) -> None:
-        inner(world, app, {"OVN_DB_IPS": "172.18.0.9"}, rolling=False)
-
-    return make
 
 
 def test_a_workload_that_is_not_there_has_nothing_to_restart() -> None:
@@ -905,7 +919,7 @@ def test_without_a_leader_nothing_can_be_said_about_who_leads_what() -> None:
 
 def test_a_rollout_that_a_run_left_unpaused_or_paused_is_gone_on_with() -> None:
     for resumed in (False, True):
-        world = World(rolling(healthy(3)))
+        world = about_to_roll()
         if resumed:
             world.resume("ovn-central")
         run(world, plan(RollNextPod(1, 3, last=A)))
