@@ -148,11 +148,8 @@ def test_adding_makes_three_again() -> None:
 @pytest.mark.parametrize(
     ("name", "intent", "cluster", "procedure", "target"),
     [
-        ("remove-3", "three nodes, the page", healthy(3), documented.remove, C),
         ("remove-3-dead", "three nodes, the leaver is dead, the page", healthy(3).kill(C), documented.remove, C),
-        ("remove-5", "five nodes, the page", healthy(5), documented.remove, C),
         ("add-3", "a third node comes in, the page", healthy(2, 1), documented.add, C),
-        ("add-5", "a fifth node comes in, the page", healthy(4, 1), documented.add, E),
     ],
 )
 def test_golden_plan(

@@ -380,23 +380,25 @@ def test_a_finished_removal_leaves_nothing_to_remove() -> None:
         guarded.remove(world.view(), C)
 
 
-@pytest.mark.parametrize("name", ORDERLY)
+GOLDEN = {
+    **{name: (ORDERLY[name], ORDERLY[name].view()) for name in ("remove-5", "replace-3-leader", "replace-3-dead")},
+    "remove-3-1.22": (
+        Case(3, 0, planner("remove", C), "three nodes, Kubernetes with deletion cost"),
+        healthy(3).kubernetes(1, 22).view(),
+    ),
+}
+
+
+@pytest.mark.parametrize("name", GOLDEN)
 def test_golden_plan(name: str) -> None:
-    view, plan_of, intent = ORDERLY[name].view(), ORDERLY[name].planner, ORDERLY[name].intent
-    check(f"plans/guarded-{name}.txt", f"{intent}: commands, tolerance of nb and sb", render(plan_of(view), view))
+    case, view = GOLDEN[name]
+    text = render(case.planner(view), view)
+    check(f"plans/guarded-{name}.txt", f"{case.intent}: commands, tolerance of nb and sb", text)
 
 
-@pytest.mark.parametrize(
-    ("name", "make", "intent"),
-    [
-        ("remove-3-dead", lambda: healthy(3).kill(C), "three nodes, a dead one leaves, and a stall is accepted"),
-        ("remove-3-1.22", lambda: healthy(3).kubernetes(1, 22), "three nodes, Kubernetes with deletion cost"),
-    ],
-)
-def test_golden_plan_of_a_special_case(name: str, make: Callable[[], Cluster], intent: str) -> None:
-    view = make().view()
-    text = render(guarded.remove(view, C, STALL), view)
-    check(f"plans/guarded-{name}.txt", f"{intent}: commands, tolerance of nb and sb", text)
+def test_the_golden_plans_show_every_step_of_the_others() -> None:
+    shown = {type(step) for case, view in GOLDEN.values() for step in case.planner(view).steps}
+    assert {type(step) for case in (ORDERLY | CASES).values() for step in case.planner(case.view()).steps} <= shown
 
 
 def test_ipv6_from_end_to_end() -> None:
