@@ -85,7 +85,7 @@ def recover(view: ClusterView, gone: tuple[str, ...], copy: str, look: Look) -> 
     if file and not alone and (plan := _from_file(view, whole, copies, asked)):
         return plan
     further = {database: held for database in DATABASES if not alone and (held := ahead(view, database, copies))}
-    if further and not copy:
+    if further and not (copy and any(one.node == copy for one in copies)):  # a slip in the name gives nothing up
         raise _which_counts(view, further)
     named, read = view.node(copy), {one.database for one in copies if one.node == copy}
     unread = [db for db in DATABASES if db not in read and named and named.address not in health.member_hosts(view, db)]
