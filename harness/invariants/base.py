@@ -88,6 +88,10 @@ class Property:
             self._told.add(key)
             self._tell(Violation(self.id, text, database, self.world.at))
 
+    def blame(self, server: ServerHistory, text: str) -> None:
+        """Report a violation by ``server``, whose name stands before the ``text``."""
+        self.broken(f"{server.words} {text}", server.database)
+
     # -- what raft servers write ----------------------------------------------------------------------------------
 
     def on_open(

@@ -319,12 +319,10 @@ class JoinSource(Property):
         if not joining or not members or server.source.node in self.world.forgetful:
             return
         if not set(remotes) & set(members.values()):
-            text = f"{server.words} joins through {','.join(remotes)}, none of which is a member"
-            self.broken(text, server.database)
+            self.blame(server, f"joins through {','.join(remotes)}, none of which is a member")
         for sid, address in members.items():
             if address == server.address and sid != server.sid:
-                text = f"{server.words} joins at {address}, where {sid[:4]} is still configured"
-                self.broken(text, server.database)
+                self.blame(server, f"joins at {address}, where {sid[:4]} is still configured")
 
 
 LEADING = ("move_leadership", "kick")

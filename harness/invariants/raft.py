@@ -85,11 +85,9 @@ class LogMatching(Property):
     def on_append(self, server: ServerHistory, index: int, term: int, data: str | None, before: int) -> None:
         known = server.raft.entries[index, term]
         if known != (before, data):
-            text = f"{server.words} has another entry {index} of term {term} than another server"
-            self.broken(text, server.database)
+            self.blame(server, f"has another entry {index} of term {term} than another server")
         elif term < before:
-            text = f"{server.words} has entry {index} of term {term} after one of term {before}"
-            self.broken(text, server.database)
+            self.blame(server, f"has entry {index} of term {term} after one of term {before}")
 
 
 class LeaderAppendOnly(Property):
@@ -102,8 +100,7 @@ class LeaderAppendOnly(Property):
 
     def on_cut(self, server: ServerHistory, index: int, end: int) -> None:
         if server.leads == server.term != 0:
-            text = f"{server.words} cut its log off at {index} (it reached to {end - 1}) in term {server.term}, its own"
-            self.broken(text, server.database)
+            self.blame(server, f"cut its log off at {index} (it reached to {end - 1}) in term {server.term}, its own")
 
 
 class LeaderCompleteness(Property):
@@ -132,8 +129,7 @@ class LeaderCompleteness(Property):
                 self._lacks(other, other.leads, index, term)
 
     def _lacks(self, server: ServerHistory, term: int, index: int, wanted: int) -> None:
-        text = f"{server.words} leads term {term} without entry {index} of term {wanted}, which was committed"
-        self.broken(text, server.database)
+        self.blame(server, f"leads term {term} without entry {index} of term {wanted}, which was committed")
 
 
 class StateMachineSafety(Property):
@@ -150,8 +146,7 @@ class StateMachineSafety(Property):
 
     def on_cut(self, server: ServerHistory, index: int, end: int) -> None:
         if index <= server.commit:
-            text = f"{server.words} cut its log off at {index}, and had committed up to {server.commit}"
-            self.broken(text, server.database)
+            self.blame(server, f"cut its log off at {index}, and had committed up to {server.commit}")
 
 
 class QuorumLog(Property):
@@ -177,10 +172,7 @@ class QuorumLog(Property):
                 have += 1
         needed = majority(len(servers)) if servers else 0
         if have < needed:
-            text = (
-                f"{server.words} committed entry {index}, which {have} of {len(servers)} servers have, {needed} needed"
-            )
-            self.broken(text, database)
+            self.blame(server, f"committed entry {index}, which {have} of {len(servers)} servers have, {needed} needed")
 
 
 class UpToDateVote(Property):
@@ -197,8 +189,7 @@ class UpToDateVote(Property):
         known = server.term_at(server.commit)
         if known is None or server.sid not in candidate.servers or candidate.has(server.commit, known):
             return
-        text = f"{server.words} voted for {vote[:4]}, which lacks entry {server.commit} that the voter has committed"
-        self.broken(text, server.database)
+        self.blame(server, f"voted for {vote[:4]}, which lacks entry {server.commit} that the voter has committed")
 
 
 class Monotone(Property):
@@ -214,14 +205,13 @@ class Monotone(Property):
 
     def on_term(self, server: ServerHistory, term: int) -> None:
         if term < server.term:
-            self.broken(f"{server.words} went from term {server.term} back to {term}", server.database)
+            self.blame(server, f"went from term {server.term} back to {term}")
 
     def on_commit(self, server: ServerHistory, before: int, index: int) -> None:
         if index < before:
-            self.broken(f"{server.words} went from commit index {before} back to {index}", server.database)
+            self.blame(server, f"went from commit index {before} back to {index}")
         elif index >= server.end:
-            text = f"{server.words} says that {index} is committed, and its log reaches to {server.end - 1}"
-            self.broken(text, server.database)
+            self.blame(server, f"says that {index} is committed, and its log reaches to {server.end - 1}")
 
     def on_open(
         self, server: ServerHistory, last: ServerHistory | None, joining: bool, remotes: tuple[str, ...]
@@ -229,11 +219,9 @@ class Monotone(Property):
         if last is None or joining or server.source.node in self.world.forgetful:
             return
         if server.term < last.term:
-            text = f"{server.words} began again in term {server.term}, and had been in {last.term}"
-            self.broken(text, server.database)
+            self.blame(server, f"began again in term {server.term}, and had been in {last.term}")
         if server.commit < last.commit:
-            text = f"{server.words} began again with commit index {server.commit}, and had {last.commit}"
-            self.broken(text, server.database)
+            self.blame(server, f"began again with commit index {server.commit}, and had {last.commit}")
 
     def on_status(self, view: ClusterView) -> None:
         for database in DATABASES:
@@ -274,8 +262,7 @@ class OneChange(Property):
     def _pays(self, server: ServerHistory, commit: int) -> None:
         index, earlier = self._owes.pop((server.database, server.sid), (0, 0))
         if commit < earlier:
-            text = f"{server.words} appended a configuration at {index} while that at {earlier} was not committed"
-            self.broken(text, server.database)
+            self.blame(server, f"appended a configuration at {index} while that at {earlier} was not committed")
 
 
 class OwnTerm(Property):
@@ -335,8 +322,7 @@ class QuorumOverlap(Property):
         together = len({**settled, **servers})
         if majority(len(settled)) + majority(len(servers)) <= together:
             mine, theirs = (",".join(sorted(sid[:4] for sid in group)) for group in (servers, settled))
-            text = f"{server.words} leads term {server.term} with {mine}: {theirs} is committed, and they need not meet"
-            self.broken(text, server.database)
+            self.blame(server, f"leads term {server.term} with {mine}: {theirs} is committed, and they need not meet")
 
 
 class ChangeSize(Property):
@@ -349,8 +335,7 @@ class ChangeSize(Property):
     ) -> None:
         changed = sum(sid not in before for sid in servers) + sum(sid not in servers for sid in before)
         if before and changed != 1:
-            text = f"{server.words} has a configuration at {index} that changes {changed} servers at once"
-            self.broken(text, server.database)
+            self.blame(server, f"has a configuration at {index} that changes {changed} servers at once")
 
 
 class FreshIds(Property):
@@ -407,11 +392,10 @@ class OneClusterId(Property):
     def on_open(
         self, server: ServerHistory, last: ServerHistory | None, joining: bool, remotes: tuple[str, ...]
     ) -> None:
-        if last is not None and (last.raft.cid in self.world.strangers or server.database in self._anew):
+        if last is None or last.raft.cid in self.world.strangers or server.database in self._anew:
             return
-        if last is not None and last.raft.cid and server.raft.cid and last.raft is not server.raft:
-            text = f"{server.words} went from cluster id {last.raft.cid} to {server.raft.cid}"
-            self.broken(text, server.database)
+        if last.raft.cid and server.raft.cid and last.raft is not server.raft:
+            self.blame(server, f"went from cluster id {last.raft.cid} to {server.raft.cid}")
 
     def on_found(self, server: ServerHistory, first: bool) -> None:
         others = [o for o in self.world.chronicle.replicas.values() if o.raft.cid not in self.world.strangers]
