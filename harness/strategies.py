@@ -36,7 +36,7 @@ NODE_FAULTS = (
 def clusters(
     members: Sequence[int] = (3, 5), spares: Sequence[int] = (0, 1), releases: Sequence[Versions] = RELEASES
 ) -> st.SearchStrategy[ClusterSpec]:
-    """Clusters of so many members and spare nodes, of one of ``releases``."""
+    """Clusters whose numbers of members and spare nodes, and whose releases, are drawn from the arguments."""
     return st.builds(
         ClusterSpec,
         members=st.sampled_from(members),
@@ -74,7 +74,7 @@ def faults(spec: ClusterSpec, kinds: Sequence[FaultKind] = NODE_FAULTS) -> st.Se
 def fault_plans(
     spec: ClusterSpec, kinds: Sequence[FaultKind] = NODE_FAULTS, *, within: float = 240.0, most: int = 2
 ) -> st.SearchStrategy[FaultPlan]:
-    """Up to ``most`` faults within so many cluster seconds from the moment the plan is armed, in order of time."""
+    """Up to ``most`` faults in order of time, at most ``within`` cluster seconds after the plan is armed."""
     timed = st.builds(TimedFault, st.floats(0, within, allow_nan=False), faults(spec, kinds))
     return st.lists(timed, max_size=most).map(lambda all_: FaultPlan(tuple(sorted(all_, key=lambda t: t.after))))
 
@@ -82,7 +82,7 @@ def fault_plans(
 def hits(
     spec: ClusterSpec, troubles: Sequence[NamedFault] = tuple(FAULTS.values()), *, steps: int = 30
 ) -> st.SearchStrategy[PlannedFault]:
-    """One trouble at one place of a procedure of up to so many steps; a place that does not come is never hit."""
+    """One fault at one of a procedure's first ``steps`` steps. If the run never gets there, nothing happens."""
     nodes = spec.node_names()
 
     def hit(step: int, position: Position, trouble: NamedFault, node: int) -> PlannedFault:

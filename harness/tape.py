@@ -21,8 +21,7 @@ VERSION = 1
 LENGTH = 8000
 """About as many choices as a swap of three members takes. Priorities change within this many."""
 JITTER = 0.25
-"""The share of prioritised choices that are drawn evenly all the same: with fixed priorities some elections would never
-end."""
+"""The share of prioritised choices that are drawn evenly: with fixed priorities some elections would never end."""
 
 _NUMBER = r"\d{1,4000}"  # Python reads no longer ones
 _HEAD = re.compile(rf"tape/({_NUMBER})")

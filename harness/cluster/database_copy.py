@@ -12,15 +12,7 @@ from dataclasses import replace
 
 from harness.cluster.addresses import host_of, split_list
 from harness.cluster.run_record import RunRecord
-from harness.cluster.view import (
-    CENTRAL,
-    DATABASES,
-    ClusterView,
-    Database,
-    DatabaseCopy,
-    Node,
-    NodeFiles,
-)
+from harness.cluster.view import CENTRAL, DATABASES, ClusterView, Database, DatabaseCopy, Node, NodeFiles
 from harness.util.shell import word
 
 Look = Callable[[str], NodeFiles | None]
@@ -55,8 +47,8 @@ def places(view: ClusterView) -> tuple[Node, ...]:
 
 
 def look_around(view: ClusterView, look: Look, *further: str) -> dict[str, NodeFiles]:
-    """The files on the nodes of :func:`places`, on those called ``further``, and on each node that a copy lists as a
-    member: a recovery that was cut off may have taken its label and its place in NODE_IPS."""
+    """The files on the nodes of :func:`places`, on the nodes ``further``, and on each node that a copy lists as a
+    member: an interrupted recovery may have removed that node's label and its address in NODE_IPS."""
     waiting = [*(node.name for node in places(view)), *(name for name in further if view.node(name) is not None)]
     found: dict[str, NodeFiles | None] = {}
     for name in waiting:  # it grows meanwhile
@@ -123,7 +115,7 @@ def ahead(view: ClusterView, database: Database, copies: Iterable[DatabaseCopy])
 
 
 def furthest_first(copies: list[DatabaseCopy]) -> tuple[DatabaseCopy, ...]:
-    """Clusters of several members before those that an empty disk has founded; in a cluster, the best copy first."""
+    """Copies of clusters with several members before clusters founded on an empty disk; then the best copy first."""
 
     def rank(copy: DatabaseCopy) -> tuple[bool, int, int]:
         covered = sum(copy.covers(other) for other in copies if other.cluster_id == copy.cluster_id)

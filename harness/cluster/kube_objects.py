@@ -228,8 +228,8 @@ def unlike(wanted: Any, found: Any, where: str = "") -> list[str]:
 
 
 def held_back(item: Object, pods: Iterable[Object], ours: str) -> tuple[str, ...]:
-    """What :attr:`Workload.unsupported` says of a paused Deployment if its pods lack a change of the template: whoever
-    lets the rollout go gives it to them. NODE_IPS do not count, nor a rollout that we have paused ourselves."""
+    """What :attr:`Workload.unsupported` says of a paused Deployment if its pods lack a change of the template, which
+    they would get when the rollout is resumed. NODE_IPS does not count, nor a rollout that ovnswap has paused."""
     spec = item["spec"]
     if not spec.get("paused") or spec.get("minReadySeconds") == BRAKE:
         return ()

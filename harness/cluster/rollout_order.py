@@ -42,8 +42,8 @@ def outdated(view: ClusterView, workload: Workload) -> tuple[Pod, ...]:
 
 
 def refused(view: ClusterView, workload: Workload) -> tuple[Pod, ...]:
-    """Pods that have failed and have no other on their node: a kubelet that starts refuses those whose node has lost
-    its label. What has failed on a node with the label is an old object that means nothing."""
+    """Failed pods with no other pod on their node: a kubelet that starts refuses its pods if the node has lost the
+    label. A failed pod on a node with the label is an old object, and is left out."""
     pods = view.pods_of(workload.app)
     served = {pod.node for pod in pods if pod.active} | {node.name for node in view.labelled()}
     return tuple(pod for pod in pods if pod.phase == "Failed" and not pod.terminating and pod.node not in served)

@@ -104,7 +104,7 @@ class RunControl:
         return next((n for n in range(self.number, len(self._resting)) if self._resting[n]), None)
 
     def stopping(self) -> str:
-        """For the operator who watches, in so few words that a narrow terminal has room for the step."""
+        """Where the run will stop, in few words: a narrow terminal must have room for the step, too."""
         at = self.next_rest()
         where = f"after step {at}, {at - self.number + 1} to go" if at is not None else "when it is done"
         if self.reason:

@@ -16,9 +16,9 @@ from harness.steps import DeletePod, Label, ResumeRollout, Scale, SetEnv, Step, 
 
 
 def wanted(view: ClusterView) -> tuple[str, ...]:
-    """The addresses that NODE_IPS should have: of all members that run, of those that it lists, and of a node that all
-    lists have. The order is that of a pod, or of the clients, where one has the same addresses: with the template that
-    they had, Kubernetes keeps the pods."""
+    """The addresses that NODE_IPS should have: the members and labelled nodes that it lists, and the members whose node
+    is Ready. If a pod or a client has the same addresses, its order is taken: Kubernetes keeps pods whose template has
+    not changed."""
     if not health.all_member_hosts(view):
         return view.node_ips
     up = {node.address for node in view.nodes if node.ready}

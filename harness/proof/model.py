@@ -60,7 +60,7 @@ class Rules:
     longer_wins: bool = False
     """Of two logs the longer one counts as the more up to date, whatever its last term is."""
     counts_joiners: bool = False
-    """A server that is catching up, and in no configuration yet, counts among those who have an entry."""
+    """A server that is catching up, and in no configuration yet, counts as a copy of an entry."""
     answers_early: bool = False
     """A server answers before an entry is on its disk: with its power, what it was handed last may go, though it counts
     as a copy. Otherwise a server that loses what it has not answered for is one that was never handed it."""

@@ -33,7 +33,7 @@ class PastRun:
 
     @property
     def subject(self) -> str:
-        """What was done to whom, as far as the journal says."""
+        """The run's verb and nodes, as far as the journal names them."""
         about = self.about
         spare = f" with {about['spare']}" if about.get("spare") else ""
         return clean(f"{about['verb']} {about.get('node', '?')}{spare}" if "verb" in about else "a run")
