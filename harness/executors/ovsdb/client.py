@@ -10,7 +10,8 @@ from __future__ import annotations
 
 import socket
 import threading
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from typing import ClassVar
 
 from harness.cluster import DATABASES, Database
@@ -145,9 +146,7 @@ class ProcessClient:
             self._started, self._stopped = self._now(), None
         self._ending = threading.Event()
         self._threads = [
-            threading.Thread(
-                target=self._guarded, args=(work, self._ending), name=f"client {work.__name__}", daemon=True
-            )
+            threading.Thread(target=self._guarded, args=(work,), name=f"client {work.__name__}", daemon=True)
             for work in (self._write, self._read, self._read_all)
         ]
         for thread in self._threads:
@@ -170,30 +169,32 @@ class ProcessClient:
         in_order = tuple(sorted(writes, key=lambda w: (w.invoked, w.database.value)))
         return History(self._started, stopped, in_order, missed)
 
-    def _guarded(self, work: Callable[[threading.Event], None], ending: threading.Event) -> None:
+    def _guarded(self, work: Callable[[threading.Event], None]) -> None:
         try:
-            work(ending)
+            work(self._ending)
         except BaseException as error:
             self._failed(error)
 
-    def _reading(self, database: Database) -> ServerConnection:
-        """A server that is not behind what this client has read before."""
-        fresh = self._reads[database].fresh
-        return ServerConnection(database, self._new_socket, lambda: self._listed(database), self._scale, fresh)
+    @contextmanager
+    def _connection(self, database: Database, *, writes: bool = False) -> Iterator[ServerConnection]:
+        """To the leader if the client ``writes``; else to a server that is not behind what it has read before."""
+        where = database, self._new_socket, lambda: self._listed(database), self._scale
+        server = LeaderConnection(*where) if writes else ServerConnection(*where, self._reads[database].fresh)
+        try:
+            yield server
+        finally:
+            server.drop()
 
     # -- nb -----------------------------------------------------------------------------------------------------
 
     def _write(self, ending: threading.Event) -> None:
-        leader = LeaderConnection(Database.NB, self._new_socket, lambda: self._listed(Database.NB), self._scale)
-        try:
+        with self._connection(Database.NB, writes=True) as leader:
             while not ending.is_set():
                 connection = leader.get()
                 written = connection is not None and self._write_one(connection)
                 if not written:
                     leader.drop()
                 ending.wait((INTERVAL if written else RETRY) * self._scale)
-        finally:
-            leader.drop()
 
     def _write_one(self, connection: jsonrpc.Connection) -> bool:
         """Write a row with a new name; returns whether it was acknowledged."""
@@ -216,8 +217,7 @@ class ProcessClient:
     # -- sb -----------------------------------------------------------------------------------------------------
 
     def _read(self, ending: threading.Event) -> None:
-        server = self._reading(Database.SB)
-        try:
+        with self._connection(Database.SB) as server:
             while not ending.wait(RETRY * self._scale):
                 with self._lock:
                     unseen = list(self._unseen)[:AT_ONCE]
@@ -229,28 +229,20 @@ class ProcessClient:
                 except (OSError, jsonrpc.Refused):
                     server.drop()
                     continue
-                self._saw(seen, self._now())
-        finally:
-            server.drop()
-
-    def _saw(self, rows: list[str], now: float) -> None:
-        with self._lock:
-            for row in rows:
-                del self._unseen[row]
-                self._sb[row] = Write(Database.SB, row, self._sb[row].invoked, now)
+                now = self._now()
+                with self._lock:
+                    for row in seen:
+                        del self._unseen[row]
+                        self._sb[row] = Write(Database.SB, row, self._sb[row].invoked, now)
 
     # -- all rows -----------------------------------------------------------------------------------------------
 
     def _read_all(self, ending: threading.Event) -> None:
         """Read all rows as OVN's clients do: never from a server that is behind what was read before."""
-        servers = {database: self._reading(database) for database in DATABASES}
-        try:
+        with self._connection(Database.NB) as nb, self._connection(Database.SB) as sb:
             while not ending.wait(ALL_EVERY * self._scale):
-                for database, server in servers.items():
-                    self._look(database, server)
-        finally:
-            for server in servers.values():
-                server.drop()
+                self._look(Database.NB, nb)
+                self._look(Database.SB, sb)
 
     def _look(self, database: Database, server: ServerConnection) -> None:
         connection = server.get()

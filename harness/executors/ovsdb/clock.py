@@ -79,10 +79,7 @@ class RealClock:
             self._thread.join()
 
     def _run(self) -> None:
-        while True:
-            timer = self._next()
-            if timer is None:
-                return
+        while (timer := self._next()) is not None:
             with self.lock:
                 if timer.cancelled or self._stopped:
                     continue
@@ -127,7 +124,7 @@ class Workers:
         """Ask all at the same time; answers in the order of the questions. Raises what the first failing one raised."""
         answers: list[Future[T]] = [Future() for _ in questions]
         for question, answer in zip(questions, answers, strict=True):
-            self.run(partial(_ask, question, answer))
+            self.run(partial(ask, question, answer))
         wait(answers)
         return [answer.result() for answer in answers]
 
@@ -144,7 +141,8 @@ class Workers:
                 self._failed(error)
 
 
-def _ask(question: Callable[[], T], answer: Future[T]) -> None:
+def ask(question: Callable[[], T], answer: Future[T]) -> None:
+    """Put the result of ``question``, or its exception, into ``answer``."""
     try:
         answer.set_result(question())
     except BaseException as error:

@@ -14,6 +14,7 @@ import shutil
 import subprocess
 import time
 from collections.abc import Sequence
+from contextlib import suppress
 from pathlib import Path
 
 from harness.cluster import DATABASES, Database
@@ -121,8 +122,9 @@ class FaultyDisk:
         command = ("strace", "-f", "-q", "-p", str(pid), "-e", f"trace={calls}", "-e", delay, "-o", str(trace))
         self._tracers.append(self._spawner.start(command))
         deadline = time.monotonic() + ATTACHES_WITHIN
-        while not _traced(pid) and time.monotonic() < deadline:
-            time.sleep(0.005)
+        with suppress(OSError):  # the process has ended
+            while "TracerPid:\t0\n" in Path(f"/proc/{pid}/status").read_text() and time.monotonic() < deadline:
+                time.sleep(0.005)
 
     def delayed(self) -> int:
         """How many syncs were delayed."""
@@ -164,12 +166,3 @@ class FaultyDisk:
             tracer.wait()
         self._tracers.clear()
         return was
-
-
-def _traced(pid: int) -> bool:
-    """Whether the process is being traced, or has ended."""
-    try:
-        status = Path(f"/proc/{pid}/status").read_text()
-    except OSError:
-        return True
-    return "TracerPid:\t0\n" not in status

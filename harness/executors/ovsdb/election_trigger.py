@@ -38,11 +38,18 @@ class ElectionTrigger:
     filter."""
 
     def __init__(self, elected: Callable[[], bool], act: Callable[[], None], hear: Callable[[], None]) -> None:
-        self._elected = elected
-        self._act = act
-        self._hear = hear
         self._over = threading.Event()
-        self._thread = threading.Thread(target=self._work, name="election", daemon=True)
+
+        def work() -> None:
+            try:
+                while not self._over.wait(LOOKS):
+                    if elected():
+                        act()
+                        return
+            finally:
+                hear()
+
+        self._thread = threading.Thread(target=work, name="election", daemon=True)
         self._thread.start()
 
     def stop(self) -> None:
@@ -50,12 +57,3 @@ class ElectionTrigger:
         self._over.set()
         if threading.current_thread() is not self._thread:
             self._thread.join()
-
-    def _work(self) -> None:
-        try:
-            while not self._over.wait(LOOKS):
-                if self._elected():
-                    self._act()
-                    return
-        finally:
-            self._hear()

@@ -12,7 +12,7 @@ import tempfile
 import threading
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import AbstractContextManager, ExitStack, closing
+from contextlib import AbstractContextManager, ExitStack, closing, suppress
 from dataclasses import replace
 from pathlib import Path
 from typing import TypeVar
@@ -157,12 +157,10 @@ class OvsdbExecutor(FakeKubernetes[ContainerRuntime]):
         self._undo.callback(self._questions.stop)
 
     def _make_network(self, spec: ClusterSpec, loopback: bool) -> Network:
-        if loopback or not requirements.may_use_namespaces():
-            return Loopback(spec.addresses())
-        try:
-            return Namespaces(self._spawner, spec.addresses())
-        except OSError:
-            return Loopback(spec.addresses())  # root without the rights of root, as in most containers
+        if not loopback and requirements.may_use_namespaces():
+            with suppress(OSError):  # root without the rights of root, as in most containers
+                return Namespaces(self._spawner, spec.addresses())
+        return Loopback(spec.addresses())
 
     # -- making the cluster -------------------------------------------------------------------------------------
 
@@ -179,20 +177,19 @@ class OvsdbExecutor(FakeKubernetes[ContainerRuntime]):
             self._install(site.profile, [host.address for host in hosts])
             self._checker = LeaderChecker(self.kube, self.machines.flags, site.profile, self.machines.hooks())
         limit = FORMS_WITHIN / self._clock.scale
-        self.wait(lambda: self._leads_all(names[0]), limit, "the first node to lead both databases")
+
+        def leads_both() -> bool:
+            return all((one := self.status(db, names[0]).status) is not None and one.is_leader for db in DATABASES)
+
+        self.wait(leads_both, limit, "the first node to lead both databases")
         with self.guard():
             self.machines.open_gate()
         self.wait(self._formed, limit, "the cluster to form")
         if self.spec.mac_prefix:
             nb = self.machines.need(names[0]).socket(Database.NB)
-            self._run(
-                "ovn-nbctl", f"--db=unix:{nb}", "set", "NB_Global", ".", f'options:mac_prefix="{self.spec.mac_prefix}"'
-            )
+            option = f'options:mac_prefix="{self.spec.mac_prefix}"'
+            self._run("ovn-nbctl", f"--db=unix:{nb}", "set", "NB_Global", ".", option)
         self._count_from(self._clock.now())
-
-    def _leads_all(self, node: str) -> bool:
-        statuses = [self.status(db, node).status for db in DATABASES]
-        return all(status is not None and status.is_leader for status in statuses)
 
     def _formed(self) -> bool:
         if not super()._formed():
@@ -225,12 +222,8 @@ class OvsdbExecutor(FakeKubernetes[ContainerRuntime]):
 
     @property
     def capabilities(self) -> frozenset[Capability]:
-        missing = () if self._has_partitions else (Capability.PARTITIONS,)
+        missing = () if self._network.partitions else (Capability.PARTITIONS,)
         return frozenset(Capability) - {Capability.ORDERED_EVENTS, *missing}
-
-    @property
-    def _has_partitions(self) -> bool:
-        return self.machines.site.network.partitions
 
     def _listed(self, database: Database) -> tuple[str, ...]:
         return tuple([self._network.real(address) for address in super()._listed(database)])
@@ -396,10 +389,10 @@ class OvsdbExecutor(FakeKubernetes[ContainerRuntime]):
         self, databases: tuple[Database, ...], nodes: tuple[str, ...], act: Callable[[], None]
     ) -> bool:
         """Needs packet filters."""
-        if not self._has_partitions:
+        if not self._network.partitions:
             return False
         before = {db: self._leader(db) for db in databases}
-        network = self.machines.site.network
+        network = self._network
         deaf = election_trigger.AppendFilter({db.raft_port: before[db][0] for db in databases}).rules()
         for node in nodes:
             network.mangle(node, deaf)

@@ -159,7 +159,8 @@ def server_state(connection: Connection, database: Database, timeout: float) -> 
         return None
     row = rows[0]
     index = row["index"] if isinstance(row["index"], int) else 0  # an empty set while it has none
-    return ServerState(bool(row["leader"]), bool(row["connected"]), _optional(row["cid"]), index)
+    cid = str(row["cid"][1]) if isinstance(row["cid"], list) and row["cid"][0] == "uuid" else None  # RFC 7047, 5.1
+    return ServerState(bool(row["leader"]), bool(row["connected"]), cid, index)
 
 
 def insert_marker(connection: Connection, name: str, timeout: float) -> None:
@@ -200,8 +201,3 @@ def all_markers(connect: Callable[[], Connection], database: Database, timeout: 
             return frozenset(markers(connection, database, timeout))
     except (OSError, Refused):
         return None
-
-
-def _optional(value: object) -> str | None:
-    """The UUID in an OVSDB column that may be an empty set (RFC 7047, 5.1)."""
-    return str(value[1]) if isinstance(value, list) and value[0] == "uuid" else None

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import ctypes
 import os
-import threading
-from collections.abc import Collection, Iterator
+from collections.abc import Callable, Collection, Iterator
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager, suppress
 from pathlib import Path
 
@@ -29,21 +29,13 @@ def new_network() -> int:
 
     Raises OSError (EPERM without CAP_SYS_ADMIN).
     """
-    made: list[int | OSError] = []
 
-    def make() -> None:
-        try:
-            _check(_libc.unshare(CLONE_NEWNET), "unshare")
-            made.append(own_network())
-        except OSError as error:
-            made.append(error)
+    def make() -> int:
+        _check(_libc.unshare(CLONE_NEWNET), "unshare")
+        return own_network()
 
-    thread = threading.Thread(target=make)
-    thread.start()
-    thread.join()
-    if isinstance(made[0], OSError):
-        raise made[0]
-    return made[0]
+    with ThreadPoolExecutor(1) as thread:  # it ends in that namespace
+        return thread.submit(make).result()
 
 
 @contextmanager
@@ -85,25 +77,18 @@ def start_ticks(pid: int) -> int | None:
 def processes_with(variable: str, value: str) -> list[int]:
     """Living processes that were started with ``variable=value`` in their environment, as far as we may look."""
     wanted = f"{variable}={value}".encode()
-    found = []
-    for entry in Path("/proc").iterdir():
-        if not entry.name.isdigit():
-            continue
-        try:
-            environment = (entry / "environ").read_bytes()
-        except OSError:
-            continue
-        if wanted in environment.split(b"\0") and start_ticks(int(entry.name)) is not None:
-            found.append(int(entry.name))
-    return sorted(found)
+    found = _processes(lambda entry: wanted in (entry / "environ").read_bytes().split(b"\0"))
+    return [pid for pid in found if start_ticks(pid) is not None]
 
 
 def processes_in(namespaces: Collection[int]) -> list[int]:
     """Processes in network namespaces of these inodes, as far as we may look."""
+    return _processes(lambda entry: (entry / "ns" / "net").stat().st_ino in namespaces) if namespaces else []
+
+
+def _processes(is_wanted: Callable[[Path], bool]) -> list[int]:
     found = []
-    for entry in Path("/proc").iterdir() if namespaces else ():
-        if entry.name.isdigit():
-            with suppress(OSError):
-                if os.stat(entry / "ns" / "net").st_ino in namespaces:
-                    found.append(int(entry.name))
+    for entry in Path("/proc").glob("[0-9]*"):
+        with suppress(OSError):
+            found += [int(entry.name)] if is_wanted(entry) else []
     return sorted(found)

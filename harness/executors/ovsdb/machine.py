@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import os
 import shutil
 import signal
 import subprocess
@@ -98,20 +99,12 @@ class Host(BaseMachine):
         self, command: Sequence[str], variables: Mapping[str, str] | None = None, **options: Any
     ) -> subprocess.Popen[bytes]:
         """Start ``command`` where OVN's programs find what is on this node."""
-        environment = {
-            "OVS_RUNDIR": str(self.run),
-            "OVN_RUNDIR": str(self.run),
-            "OVS_LOGDIR": str(self.log),
-            "OVN_LOGDIR": str(self.log),
-            "OVS_DBDIR": str(self.databases),
-            "OVN_DBDIR": str(self.databases),
-            **(variables or {}),
-        }
+        places = {"RUNDIR": self.run, "LOGDIR": self.log, "DBDIR": self.databases}
+        environment = {f"{of}_{name}": str(path) for of in ("OVS", "OVN") for name, path in places.items()}
+        environment |= variables or {}
+        command = [*self.disk.limit(command), *command]
         return self._spawner.start(
-            [*self.disk.limit(command), *command],
-            network=self.network.namespace(self.name),
-            environment=environment,
-            **options,
+            command, network=self.network.namespace(self.name), environment=environment, **options
         )
 
     # -- what a client on this node would see ---------------------------------------------------------------------
@@ -155,7 +148,7 @@ class Host(BaseMachine):
         return True
 
     def _contents(self) -> dict[str, bytes]:
-        return {path.name: path.read_bytes() for path in self._visible()}
+        return {name: (self.databases / name).read_bytes() for name in self.file_names()}
 
     def keep_copy(self) -> bool:
         self._kept = self._contents()
@@ -169,11 +162,8 @@ class Host(BaseMachine):
         for name, content in (self._kept or {}).items():
             (self.databases / name).write_bytes(content)
 
-    def _visible(self) -> list[Path]:
-        return sorted(path for path in self.databases.iterdir() if not path.name.startswith("."))
-
     def file_names(self) -> tuple[str, ...]:
-        return tuple(path.name for path in self._visible())
+        return tuple(sorted(name for name in os.listdir(self.databases) if not name.startswith(".")))
 
     # -- faults -------------------------------------------------------------------------------------------------
 

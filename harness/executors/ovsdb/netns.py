@@ -49,31 +49,23 @@ class Namespaces(Network):
         self._waiting: dict[str, DelayQueue] = {}
         self._lost = self._held = 0
         try:
-            self._new(CLIENT)
+            self._inside[CLIENT] = linux.new_network()
             self._ip(CLIENT, "link set lo up", "link add hub type bridge", *_up(hub, "hub"))
-            self.partitions = self._can_filter()
+            with contextlib.suppress(OSError):
+                self._filter({CLIENT})
+                self.partitions = True
         except BaseException:
             self.close()
             raise
 
-    def _can_filter(self) -> bool:
-        try:
-            self._filter({CLIENT})
-        except OSError:
-            return False
-        return True
-
     def add(self, host: str) -> str:
         index = len(self._inside) - 1
         address = next(self._free)
-        namespace = self._new(host)
+        namespace = self._inside[host] = linux.new_network()
         self._addresses[host] = self.real(address)
         peer = f"/proc/{os.getpid()}/fd/{namespace}"
-        self._ip(
-            CLIENT,
-            f"link add {_port(index)} type veth peer name eth0 netns {peer}",
-            f"link set {_port(index)} master hub up",
-        )
+        port = f"port{index}"
+        self._ip(CLIENT, f"link add {port} type veth peer name eth0 netns {peer}", f"link set {port} master hub up")
         self._ip(host, "link set lo up", *_up(self.real(address), "eth0"))
         return address
 
@@ -91,7 +83,7 @@ class Namespaces(Network):
 
     def link(self, host: str, up: bool) -> None:
         index = list(self._inside).index(host) - 1
-        self._ip(CLIENT, f"link set {_port(index)} {'up' if up else 'down'}")
+        self._ip(CLIENT, f"link set port{index} {'up' if up else 'down'}")
 
     @cached_property
     def waits(self) -> bool:
@@ -172,10 +164,6 @@ class Namespaces(Network):
             return linux.processes_in({linux.network_inode(namespace) for namespace in self._inside.values()})
         return [pid for pid, started in self._left.items() if started and linux.start_ticks(pid) == started]
 
-    def _new(self, host: str) -> int:
-        namespace = self._inside[host] = linux.new_network()
-        return namespace
-
     def close(self) -> None:
         self._stop_waiting()
         # List the processes before the descriptors are closed: afterwards the kernel may give a namespace's inode to a
@@ -213,7 +201,3 @@ class Namespaces(Network):
 def _up(address: str, device: str) -> tuple[str, ...]:
     """Every other address is reached directly, whatever its subnet."""
     return f"link set {device} up", f"address add {address}/32 dev {device}", f"route replace default dev {device}"
-
-
-def _port(index: int) -> str:
-    return f"port{index}"

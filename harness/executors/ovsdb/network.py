@@ -7,6 +7,7 @@ import re
 import socket
 import warnings
 from collections.abc import Iterable, Mapping, Sequence
+from contextlib import suppress
 from pathlib import Path
 
 from filelock import FileLock, Timeout
@@ -147,18 +148,10 @@ def _reserve() -> tuple[FileLock, str]:
             lock.acquire(timeout=0)
         except Timeout:
             continue
-        if _unused(subnet):
+        # No server may listen there: other users' runs keep their locks elsewhere.
+        with socket.socket() as probe, suppress(OSError):
+            probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+            probe.bind((f"{subnet}.{FIRST_ADDRESS_OCTET}", 6641))
             return lock, subnet
         lock.release()
     raise BadInput("no free addresses below 127.80.0.0/12", todo=f"look at {directory}: are that many runs alive?")
-
-
-def _unused(subnet: str) -> bool:
-    """Whether no server listens there: other users' runs keep their locks elsewhere."""
-    with socket.socket() as probe:
-        try:
-            probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-            probe.bind((f"{subnet}.{FIRST_ADDRESS_OCTET}", 6641))
-        except OSError:
-            return False
-    return True

@@ -176,15 +176,11 @@ class Container(BaseContainer[Host]):
         if not self.serving or self.over:
             return None
         try:
-            nb, sb = (self._leads(db) for db in DATABASES)
+            nb, sb = (state is not None and state.leader for state in map(self._local_state, DATABASES))
             northd = jsonrpc.control(self.machine.northd_control, "status", timeout=QUICK)
         except (OSError, jsonrpc.Refused):
             return None
         return LeaderFlags(nb, sb, "active" in northd)
-
-    def _leads(self, db: Database) -> bool:
-        state = self._local_state(db)
-        return state is not None and state.leader
 
     def _local_state(self, db: Database) -> ServerState | None:
         with contextlib.closing(self.machine.local(db, QUICK)) as connection:
@@ -238,31 +234,35 @@ class Container(BaseContainer[Host]):
     def _do(self, request: script.Request) -> object:
         if self.over:
             raise Over
+        db = Database(getattr(request, "db", "nb"))  # some requests are about no database
+        path = self.machine.header(db) if getattr(request, "header", False) else self.machine.file(db)
+        aside = path.with_name(f"{path.name}.backup-{time.time_ns()}")
         match request:
-            case script.FileState(db=db):
-                return self._file_state(Database(db))
-            case script.Leader(address=address, db=db, timeout=timeout):
-                return self._ask_leader(address, Database(db), timeout * self._scale)
-            case script.LiveClusterId(db=db, addresses=addresses):
-                return self._live_ids(Database(db), addresses)
-            case script.RemoveFile(db=db, header=header):
-                self._path(Database(db), header).unlink(missing_ok=True)
-            case script.ArchiveFile(db=db, header=header):
-                self._archive(self._path(Database(db), header))
+            case script.FileState():
+                return self._file_state(db)
+            case script.Leader(address=address, timeout=timeout):
+                return self._ask_leader(address, db, timeout * self._scale)
+            case script.LiveClusterId(addresses=addresses):
+                return self._live_ids(db, addresses)
+            case script.RemoveFile():
+                path.unlink(missing_ok=True)
+            case script.ArchiveFile():
+                with contextlib.suppress(FileNotFoundError):
+                    path.rename(aside)
             case script.FixCluster():
                 return False  # the stock ovsdb-tool has no fix-cluster
-            case script.CreateCluster(db=db):
-                return self._create_cluster(Database(db), schema(Database(db)))
-            case script.CreateStandalone(db=db):
-                return self._create_standalone(Database(db))
-            case script.JoinCluster(db=db, remotes=remotes, cid=cid, sid=sid):
-                return self._join(Database(db), remotes, cid, sid)
-            case script.Rejoin(db=db, remotes=remotes):
-                return self._rejoin(Database(db), remotes)
-            case script.ConvertStandalone(db=db):
-                return self._convert(Database(db))
-            case script.StartServer(db=db):
-                return self._start_server(Database(db))
+            case script.CreateCluster():
+                return self._create_cluster(db, schema(db))
+            case script.CreateStandalone():
+                return "" if path.exists() else _error(self._tool("ovsdb-tool", "create", str(path), str(schema(db))))
+            case script.JoinCluster(remotes=remotes, cid=cid, sid=sid):
+                return self._join(db, remotes, cid, sid)
+            case script.Rejoin(remotes=remotes):
+                return self._rejoin(db, remotes)
+            case script.ConvertStandalone():
+                return self._create_cluster(db, path.rename(aside))
+            case script.StartServer():
+                return self._start_server(db)
             case script.StartNorthd(addresses=addresses):
                 self.processes.start(northd_command(self.machine, addresses), log="ovn-northd.out")
             case script.StopAll():
@@ -272,9 +272,6 @@ class Container(BaseContainer[Host]):
         return None
 
     # -- files --------------------------------------------------------------------------------------------------
-
-    def _path(self, db: Database, header: bool = False) -> Path:
-        return self.machine.header(db) if header else self.machine.file(db)
 
     def _file_state(self, db: Database) -> script.DatabaseFile:
         header = self._header(db)
@@ -287,10 +284,12 @@ class Container(BaseContainer[Host]):
         if log.format is log_files.Format.STANDALONE:
             return script.DatabaseFile(script.FileKind.STANDALONE, header=header)
         verdict = self._tool("ovsdb-tool", "check-cluster", str(path))
+        birth = self._tool("stat", "-c", "%.6W", str(path))  # of the inode; 0 where that is not known
+        born = float(birth.out) if birth.code == 0 else 0.0
         return script.DatabaseFile(
             script.FileKind.CLUSTERED,
             joined="has not joined the cluster" not in verdict.error,
-            age=self._age(path),
+            age=max(0.0, time.time() - born) / self._scale if born else math.inf,
             healthy=verdict.code == 0,
             left=log.left,
             sid=log.sid,
@@ -308,16 +307,6 @@ class Container(BaseContainer[Host]):
         except (ValueError, KeyError, TypeError):
             return script.Header("", "")
 
-    def _age(self, path: Path) -> float:
-        """Cluster seconds since the inode was born (``stat %W``: 0 where that is not known)."""
-        answer = self._tool("stat", "-c", "%.6W", str(path))
-        born = float(answer.out) if answer.code == 0 else 0.0
-        return max(0.0, time.time() - born) / self._scale if born else math.inf
-
-    def _archive(self, path: Path) -> None:
-        if path.exists():
-            path.rename(path.with_name(f"{path.name}.backup-{time.time_ns()}"))
-
     def _create_cluster(self, db: Database, contents: Path) -> str:
         timer = f"--election-timer={self._election_timer_ms}"
         path, local = self.machine.file(db), self.machine.raft_address(db)
@@ -331,16 +320,6 @@ class Container(BaseContainer[Host]):
             drawn = {f"{db} server": made.sid, f"{db} cluster": made.cid}
             ids = {one: self.machine.made_id(what, one) for what, one in drawn.items() if one}
             log_files.change_ids(self.machine.file(db), ids)
-
-    def _create_standalone(self, db: Database) -> str:
-        path = self.machine.file(db)
-        return "" if path.exists() else _error(self._tool("ovsdb-tool", "create", str(path), str(schema(db))))
-
-    def _convert(self, db: Database) -> str:
-        path = self.machine.file(db)
-        aside = path.with_name(f"{path.name}.backup-{time.time_ns()}")
-        path.rename(aside)
-        return self._create_cluster(db, aside)
 
     def _join(self, db: Database, remotes: tuple[str, ...], cid: str | None, sid: str | None) -> str:
         path = self.machine.file(db)

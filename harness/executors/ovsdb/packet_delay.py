@@ -96,7 +96,10 @@ class DelayQueue:
                         stopped = True
                     else:
                         self._take()
-                self._let_go(float("inf") if stopped else time.monotonic())
+                while self._late and (stopped or self._late[0][0] <= time.monotonic()):
+                    _, _, number = heapq.heappop(self._late)
+                    with contextlib.suppress(OSError):
+                        self._send(_VERDICT, _REQUEST, 2, struct.pack("!II", _ACCEPT, number))
         for part in (self._socket, self._wake, self._woken):
             part.close()
 
@@ -114,12 +117,6 @@ class DelayQueue:
             delay = 0.0
         self.counted += 1
         heapq.heappush(self._late, (time.monotonic() + delay, next(self._serial), number))
-
-    def _let_go(self, until: float) -> None:
-        while self._late and self._late[0][0] <= until:
-            _, _, number = heapq.heappop(self._late)
-            with contextlib.suppress(OSError):
-                self._send(_VERDICT, _REQUEST, 2, struct.pack("!II", _ACCEPT, number))
 
 
 def _messages(data: bytes) -> Iterator[tuple[int, bytes]]:

@@ -54,16 +54,15 @@ class Followed:
         """What came since the last call; the first time the whole file."""
         if self._open is not None:
             if os.fstat(self._open.fileno()).st_size < self._open.tell():
-                self._drop()  # before it has joined, the whole file is written anew
+                self.close()  # before it has joined, the whole file is written anew
             else:
-                yield from self._grown(at)
+                for record in records(self._read()):
+                    if (fact := FACTS[type(record)](record)) is not None and self._source is not None:
+                        yield RaftEvent(at, self._source, fact)
         if self._replaced():
             yield from self._begin(at)
 
     def close(self) -> None:
-        self._drop()
-
-    def _drop(self) -> None:
         if self._open is not None:
             self._open.close()
         self._open, self._rest = None, b""
@@ -83,15 +82,9 @@ class Followed:
         self._rest = self._rest[damage.offset :] if damage is not None else b""
         return found
 
-    def _grown(self, at: float) -> Iterator[RaftEvent]:
-        for record in records(self._read()):
-            fact = FACTS[type(record)](record)
-            if fact is not None and self._source is not None:
-                yield RaftEvent(at, self._source, fact)
-
     def _begin(self, at: float) -> Iterator[RaftEvent]:
         """Another file is there now: a new server's, or the same server's after a snapshot."""
-        self._drop()
+        self.close()
         try:
             self._open = self._path.open("rb")
         except OSError:
@@ -100,7 +93,7 @@ class Followed:
             first, *others = self._read()
             header = header_from(first.members)
         except ValueError:  # not complete yet, or not a clustered database
-            self._drop()
+            self.close()
             return
         source = Source(self._database, self._node, header.sid)
         opened = begun(Begun(header, tuple(records(others))))

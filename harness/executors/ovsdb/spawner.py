@@ -11,10 +11,13 @@ import queue
 import subprocess
 import threading
 from collections.abc import Callable, Mapping, Sequence
+from concurrent.futures import Future, wait
+from functools import partial
 from pathlib import Path
 from typing import IO, Any
 
 from harness.executors.ovsdb import linux
+from harness.executors.ovsdb.clock import ask
 from harness.executors.ovsdb.requirements import search_path
 
 RUN_VARIABLE = "OVNSWAP_RUN"
@@ -61,7 +64,13 @@ class Spawner:
                     restore_signals=False,  # SIGXFSZ stays ignored, so that write(2) fails on a full disk
                 )
 
-        return self._do(order)
+        started: Future[subprocess.Popen[bytes]] = Future()
+        self._orders.put(partial(ask, order, started))
+        while not started.done():
+            if not self._thread.is_alive() and not started.done():
+                raise OSError("nothing can be started any more: the run is over")
+            wait([started], timeout=1.0)
+        return started.result()
 
     def run(self, command: Sequence[str], text: str = "", *, network: int | None = None) -> str:
         """Run a command to its end with ``text`` as input; returns what it prints. Raises OSError with its words if it
@@ -77,29 +86,6 @@ class Spawner:
         """End the thread, and with it children that still run (unless they may outlive us). Safe to call twice."""
         self._orders.put(None)
         self._thread.join()
-
-    def _do(self, order: Callable[[], subprocess.Popen[bytes]]) -> subprocess.Popen[bytes]:
-        if not self._thread.is_alive():
-            raise OSError("nothing can be started any more: the run is over")
-        done: queue.SimpleQueue[subprocess.Popen[bytes] | BaseException] = queue.SimpleQueue()
-
-        def carry_out() -> None:
-            try:
-                done.put(order())
-            except BaseException as error:
-                done.put(error)
-
-        self._orders.put(carry_out)
-        while True:
-            try:
-                result = done.get(timeout=1.0)
-                break
-            except queue.Empty:
-                if not self._thread.is_alive():
-                    raise OSError("nothing can be started any more: the run is over") from None
-        if isinstance(result, BaseException):
-            raise result
-        return result
 
     def _work(self) -> None:
         if Path("/proc/thread-self/ns/net").exists():
