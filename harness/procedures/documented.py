@@ -105,7 +105,7 @@ def _newcomer(view: ClusterView, name: str) -> Node:
 
 
 def _online(view: ClusterView, node: Node, before: tuple[str, ...], replicas: int) -> tuple[Step, ...]:
-    """The page's second procedure, where NODE_IPS is ``before``, up to so many replicas."""
+    """The page's second procedure, where NODE_IPS is ``before``, scaling up to ``replicas``."""
     typed: list[Step] = [steps.CheckDirectory(node.name, view.directory)]
     typed += [steps.CheckStatus(database) for database in DATABASES]
     typed += [steps.Label(node.name, *view.label), steps.Scale(CENTRAL, replicas)]

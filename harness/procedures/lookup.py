@@ -16,30 +16,23 @@ def node(view: ClusterView, name: str) -> Node:
     """The node called ``name``, or with that address. A member whose Node object was deleted is a node that is down,
     called by its address. Raises :class:`BadInput` for a name Kubernetes can't have, or that is not there."""
     if is_ip(name):
-        return _at(view, name)
+        found = view.node_at(name) or Node(name, name, ready=False)
+        if view.node_at(name) is None and not is_member(view, found):
+            raise BadInput(f"neither a node nor a member is at {name}", todo="ovnswap status shows who is where")
+        return found
     if not _NAME.fullmatch(name):
         meant = [one for one in re.split("[,/ ]+", name.lower()) if view.node(one) is not None]  # node/NAME, or A,B
         todo = f"type {meant[0]}{'; a plan is for one node' * (len(meant) > 1)}" if meant else "kubectl get nodes"
         raise BadInput(f"{name!r} is no node name", why="lower-case letters, digits, - and .", todo=todo)
-    found = view.node(name)
-    if found is None:
+    named = view.node(name)
+    if named is None:
         known = ", ".join(sorted(n.name for n in view.nodes)) or "none"
         raise BadInput(f"there is no node {name}", todo=f"choose from: {known}")
-    return found
-
-
-def _at(view: ClusterView, address: str) -> Node:
-    found = view.node_at(address)
-    if found is not None:
-        return found
-    gone = Node(address, address, ready=False)
-    if not is_member(view, gone):
-        raise BadInput(f"neither a node nor a member is at {address}", todo="ovnswap status shows who is where")
-    return gone
+    return named
 
 
 def leaver(view: ClusterView, name: str) -> Node:
-    """The same for who is to go, who may be gone already: a run that was cut off is typed again with its address."""
+    """The node that is to leave. It may be gone already: a run that was cut off is typed again with its address."""
     if is_ip(name) and view.node_at(name) is None:
         return Node(name, name, ready=False)
     return node(view, name)

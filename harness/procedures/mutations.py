@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import re
 from collections import Counter
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator
 from dataclasses import fields, replace
 from typing import Any, cast
 
@@ -187,7 +187,12 @@ def mutated(plan: Plan, mutation: str, view: ClusterView) -> Plan:
     if match["step"] not in names:
         return plan
     at = names.index(match["step"])
-    return replace(plan, steps=_changed(plan.steps, at, match["kind"], bystander(plan, view)))
+    typed = list(plan.steps)
+    if match["kind"] == LATER:
+        typed[at : at + 2] = typed[at : at + 2][::-1]
+    else:
+        typed[at : at + 1] = _KINDS[match["kind"]](typed[at], bystander(plan, view))
+    return replace(plan, steps=tuple(typed))
 
 
 def places(plan: Plan, mutation: str, view: ClusterView) -> tuple[range, ...]:
@@ -203,14 +208,6 @@ def places(plan: Plan, mutation: str, view: ClusterView) -> tuple[range, ...]:
     more = len(_KINDS[kind](plan.steps[at], bystander(plan, view)))
     rest = (range(n + more - 1, n + more) for n in range(at + 1, len(plan.steps)))
     return (*numbers[:at], range(at, at + more), *rest)
-
-
-def _changed(typed: Sequence[Step], at: int, kind: str, other: Other) -> tuple[Step, ...]:
-    if kind == LATER:
-        swapped = list(typed)
-        swapped[at : at + 2] = swapped[at : at + 2][::-1]
-        return tuple(swapped)
-    return (*typed[:at], *_KINDS[kind](typed[at], other), *typed[at + 1 :])
 
 
 def written(plan: Plan) -> Plan:

@@ -32,7 +32,10 @@ def no_copy(
         named = " ".join(f"--gone {name}" for name in gone if name in {n for o in unseen for n in (o.name, o.address)})
         seen = f"{named}: {_and(node.name for node in unseen)} can be reached, and nobody else has a copy of {which}"
         return BadInput(seen, why="--gone is for disks that are lost for good", todo=f"the same without {named}")
-    if away := _away(view, gone):
+    # The members that can't be reached and that nobody calls lost: nodes, or addresses that no node has.
+    at = {host: view.node_at(host) for host in (*lookup.node_ips(view), *(one.address for one in places(view)))}
+    down = {host: node.name if node is not None else host for host, node in at.items() if not (node and node.ready)}
+    if away := [name for host, name in down.items() if not {host, name}.intersection(gone)]:
         lost = " ".join(f"--gone {name}" for name in away)
         todo = f"start {_and(away)}, and look again; where a disk is lost for good: ovnswap apply {typed} {lost}"
         return BadInput(left, why=f"{_and(away)} may have one", todo=todo)
@@ -93,15 +96,8 @@ def not_seen(view: ClusterView, missing: Sequence[Database], nodes: Sequence[str
     )
 
 
-def _away(view: ClusterView, gone: tuple[str, ...]) -> list[str]:
-    """The members that can't be reached and that nobody calls lost: nodes, or addresses that no node has."""
-    found = {host: view.node_at(host) for host in (*lookup.node_ips(view), *(one.address for one in places(view)))}
-    names = {host: node.name if node is not None else host for host, node in found.items() if not (node and node.ready)}
-    return [name for host, name in names.items() if not {host, name}.intersection(gone)]
-
-
 def _is_unread(view: ClusterView, node: Node, database: Database, look: Look) -> bool:
-    """Whether a file is there that tells nothing, and no server that would say what is in it."""
+    """True if the database's file is there, could not be read, and no server on the node answers for it."""
     files = look(node.name)
     if files is None or database.file not in (files.names or ()) or node.name in dict(view.statuses(database)):
         return False
@@ -118,9 +114,8 @@ def _put_back(view: ClusterView, look: Look) -> str:
     for node in places(view):
         names = sorted(_names(look, node) or ())
         for database in DATABASES:
-            kept = [
-                name for name in names if name.startswith((f"{database.file}{LAST_COPY}", f"{database.file}.backup-"))
-            ]
+            kinds = f"{database.file}{LAST_COPY}", f"{database.file}.backup-"
+            kept = [name for name in names if name.startswith(kinds)]
             if kept and view.leader(database) is None:
                 copied = f"{lines.set_aside(here, database)} && cp {here}/{word(kept[-1])} {here}/{database.file}"
                 typed.append(f"on {clean(node.name)}: {only_on(node.address, copied)}")
@@ -136,11 +131,6 @@ def _anew(view: ClusterView, missing: Sequence[Database], here: Sequence[Node]) 
         return f"{label} for each node that is to run {CENTRAL}, and the same again"
     aside = lines.set_aside(_directory(view), *missing)
     hosts = tuple(node.address for node in here)
-    return "; ".join(
-        (
-            *Scale(CENTRAL, 0).commands(view),
-            *(f"on {clean(node.name)}: {only_on(node.address, aside)}" for node in here),
-            *SetEnv("Deployment", CENTRAL, "NODE_IPS", hosts).commands(view),
-            *Scale(CENTRAL, len(hosts)).commands(view),
-        )
-    )
+    typed = [*Scale(CENTRAL, 0).commands(view), *(f"on {clean(n.name)}: {only_on(n.address, aside)}" for n in here)]
+    typed += SetEnv("Deployment", CENTRAL, "NODE_IPS", hosts).commands(view)
+    return "; ".join([*typed, *Scale(CENTRAL, len(hosts)).commands(view)])

@@ -64,12 +64,8 @@ class Plan:
     @property
     def refusals(self) -> tuple[Check, ...]:
         """The checks that forbid the plan; first those that protect the last copy of the data."""
-        return tuple(
-            sorted(
-                (check for check in self.checks if check.verdict == "refused"),
-                key=lambda check: check.id != "LAST-COPY",
-            )
-        )
+        refused = (check for check in self.checks if check.verdict == "refused")
+        return tuple(sorted(refused, key=lambda check: check.id != "LAST-COPY"))
 
     @property
     def target(self) -> Target:
@@ -134,7 +130,7 @@ class Plan:
         return any(lists) and any(not any({old, other} <= one for one in lists) for old in leaving for other in live)
 
     def _untold(self, view: ClusterView) -> frozenset[str]:
-        """Members whom clients that write do not know, if the plan tells them."""
+        """Members that the writing clients do not know, if a step of the plan gives these clients new addresses."""
         return unknown_to_writers(view) if any(map(_tells_writer, self.steps)) else frozenset()
 
     def as_dict(self) -> dict[str, Any]:
@@ -234,9 +230,9 @@ def load(text: str, source: str = "the text") -> Plan:
         )
         wanted = data["digest"]
     except (ValueError, KeyError, TypeError, AttributeError) as error:
-        raise BadInput(
-            f"{source} is not a plan: {_reason(error)}", todo="write one with `ovnswap plan ... -o json`"
-        ) from None
+        reason = str(error) if isinstance(error, ValueError) else "a part of it has a value of another kind"
+        reason = f"it lacks {error}" if isinstance(error, KeyError) else reason
+        raise BadInput(f"{source} is not a plan: {reason}", todo="write one with `ovnswap plan ... -o json`") from None
     if plan.digest != wanted:
         raise BadInput(f"{source}: its steps do not fit its digest {wanted}", todo="make the plan anew")
     return plan
@@ -254,19 +250,13 @@ def _lab(data: Mapping[str, str]) -> Versions:
     return Versions((int(release[1]), int(release[2])), data["kubeOvn"], data["ovs"])
 
 
-def _reason(error: Exception) -> str:
-    if isinstance(error, KeyError):
-        return f"it lacks {error}"
-    return str(error) if isinstance(error, ValueError) else "a part of it has a value of another kind"
-
-
 _CHECK = {name: [""] if value == () else value for name, value in Check("", "", "").as_dict().items()}
 _TARGET = asdict(Target("", ""))
 _PLAN: dict[str, Any] = dict.fromkeys(("procedure", "verb", "order", "digest"), "")
 _PLAN |= {"old": _TARGET, "new": _TARGET, "notes": [""], "checks": [_CHECK], "steps": [{}]}
 """What each part of a plan looks like."""
 _NODES = {"remove": ("old",), "add": ("new",), "replace": ("old", "new")}
-"""Who must be named, by verb; for the others one node will do."""
+"""The nodes that a plan must name, by verb; for other verbs either node will do."""
 
 
 def _check_parts(data: Mapping[str, Any]) -> None:

@@ -26,8 +26,8 @@ def judged(
     forgotten: bool = False,
     mended: frozenset[str] = frozenset(),
 ) -> Plan:
-    """``plan`` with the conditions of ``view`` after its checks, which leave out what those say better. What nothing
-    else refuses is held against the plan's own forecast. ``files`` as for :func:`harness.diagnosis.diagnose`;
+    """``plan`` with the conditions of ``view`` added to its checks. A check that a condition explains better is left
+    out. If nothing refuses the plan, its own forecast is checked. ``files`` as for :func:`harness.diagnosis.diagnose`;
     ``forgotten``: the leaver's Node object is deleted afterwards; ``mended`` are hosts that are put right, too."""
     own = {target.address for target in (plan.old, plan.new) if target is not None} | mended
     found = diagnosis.forbidding(view, own, files)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from harness.cluster import ClusterView, Node
+from harness.cluster import ClusterView
 from harness.diagnosis.outsiders import homeless
 from harness.errors import BadInput
 from harness.procedures import guarded, lookup
@@ -20,7 +20,15 @@ def readdress(view: ClusterView, name: str, options: Options) -> Plan:
     left over.
     """
     node = lookup.node(view, name)
-    old = _left_over(view, node)
+    # Its old address is that of a member without a node; of several, the first belongs to the first node that runs
+    # ovn-central for nothing. A run that was cut off has left that address in NODE_IPS alone.
+    members, strangers = homeless(view)
+    old = next(
+        (member.host for member, stranger in zip(members, strangers, strict=False) if stranger.name == node.name), ""
+    )
+    if not old and not lookup.is_member(view, node):
+        left = {*(one.host for one in members), *(one for one in lookup.node_ips(view) if view.node_at(one) is None)}
+        old = left.pop() if len(left) == 1 else ""
     if old:
         made = guarded.replace(view, old, name, options)
         return replace(made, order=f"{name} had {old} and has {node.address}: {made.order}")
@@ -28,16 +36,3 @@ def readdress(view: ClusterView, name: str, options: Options) -> Plan:
         return guarded.add(view, name, options)
     seen = f"every member is at its node's address, so {name} is none that has moved"
     raise BadInput(seen, todo=f"ovnswap plan add {name}")
-
-
-def _left_over(view: ClusterView, node: Node) -> str:
-    """The address of the member that has no node, where this node runs ovn-central for nothing; "" if there is none.
-    Of several of each, the first belongs to the first. A run that was cut off has left it in NODE_IPS alone."""
-    members, strangers = homeless(view)
-    pairs = zip(members, strangers, strict=False)
-    own = next((member.host for member, stranger in pairs if stranger.name == node.name), "")
-    if own or lookup.is_member(view, node):
-        return own
-    nobodys = [address for address in lookup.node_ips(view) if view.node_at(address) is None]
-    left = {*(member.host for member in members), *nobodys}
-    return left.pop() if len(left) == 1 else ""

@@ -92,7 +92,7 @@ def repair(
     if is_outside and not lookup.is_member(view, node):
         raise BadInput(f"node {name} ({node.address}) is no ovn-central member", todo=f"ovnswap plan add {name}")
     files = look_around(view, look, node.name)
-    # Kicking a dead id is right whoever else has one.
+    # Kicking a dead id is right even if other hosts have dead ids, too.
     others = {host for db in DATABASES for host in health.doubled_hosts(view, db)} if not found.anew else set()
     down = tuple(sorted((_out_of_order(view, files) if mend else others) - {node.address}))
     stalled = tuple(
@@ -284,7 +284,13 @@ def _checks(view: ClusterView, node: Node, found: Ills, files: Files, down: tupl
         seen = f"nobody has read the copy of {' and '.join(alone)} on {node.name}, and the cluster has one member"
         why = "an empty disk founds such a cluster, and then this copy has the data"
         checks.append(Check("LAST-COPY", REFUSED, seen, why, f"ovnswap apply repair {node.name} compares them first"))
-    checks += _majority(view, node, found)
+    # Q-STRICT, by servers and not by hosts: a ghost has the address of a server that lives.
+    strict = []
+    for database in found.all:
+        stale = stale_entries(view, database, node.address)
+        if stale and (problem := keeps_majority(view, database, stale)) is not None:
+            strict.append(Check("Q-STRICT", REFUSED, problem.seen, problem.why, databases=(database.value,)))
+    checks += strict or [Check("Q-STRICT", OK, "the others are a majority without it")]
     checks += plan_checks.version(view, kick_first=any(stale_entries(view, db, node.address) for db in found.all))
     checks += tls.tls_switched.found(view) if found.anew else []
     known = {(check.id, check.seen) for check in checks}
@@ -324,14 +330,3 @@ def _reachable(view: ClusterView, node: Node, plan: Plan) -> list[Check]:
         seen = f"{node.name} takes no new pod of {CENTRAL}: {closed[0]}"
         return [Check("NODE", REFUSED, seen, "its pod would not come back", closed[1])]
     return [Check("NODE", OK, f"node {node.name} runs")]
-
-
-def _majority(view: ClusterView, node: Node, found: Ills) -> list[Check]:
-    """Q-STRICT, by servers and not by hosts: a ghost has the address of a server that lives."""
-    checks = []
-    for database in found.all:
-        stale = stale_entries(view, database, node.address)
-        problem = keeps_majority(view, database, stale) if stale else None
-        if problem is not None:
-            checks.append(Check("Q-STRICT", REFUSED, problem.seen, problem.why, databases=(database.value,)))
-    return checks or [Check("Q-STRICT", OK, "the others are a majority without it")]

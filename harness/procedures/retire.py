@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from harness.cluster import ClusterView, Node
+from harness.cluster import ClusterView
 from harness.cluster.addresses import is_ip
 from harness.errors import NothingToDo
 from harness.procedures import guarded, lookup
@@ -38,13 +38,9 @@ def retire(view: ClusterView, name: str, options: Options) -> Plan:
             *steps,
             ForgetNode(node.name, node.address),
         ]
-    return replace(made, steps=(*made.steps, *steps), order=order, notes=(*made.notes, *_notes(view, node)))
-
-
-def _notes(view: ClusterView, node: Node) -> tuple[str, ...]:
-    notes = []
+    notes = list(made.notes)
     if any(key in node.labels for key in CONTROL_PLANE):
         notes.append(f"{node.name} is of the control plane: take its etcd member out too, as your installer does it")
     if not node.ready:
         notes.append(f"{node.name} does not answer: keep it off, or clean it, before it reaches the network again")
-    return tuple(notes)
+    return replace(made, steps=(*made.steps, *steps), order=order, notes=tuple(notes))

@@ -12,14 +12,11 @@ from harness.steps import AwaitInOrder
 def as_saved(saved: Plan, made: Plan, view: ClusterView) -> Plan:
     """``saved`` with the checks of ``made``, which is the plan for the cluster in ``view``; ``made`` itself if the
     cluster has changed since ``saved`` was made from it."""
-    return replace(saved, checks=made.checks) if saved.digest == made.digest or _fits(saved, made, view) else made
-
-
-def _fits(saved: Plan, made: Plan, view: ClusterView) -> bool:
-    """Whether both plans lead from ``view`` to the same end, and everybody is alive on whom ``saved`` relies."""
-    relies = saved.steps[:1]
-    alive = all(step.pending(view) is None for step in relies if isinstance(step, AwaitInOrder))
-    return alive and _result(saved, view) == _result(made, view)
+    if saved.digest != made.digest:  # it still fits if the members that it relies on are alive, and both ends are alike
+        alive = all(step.pending(view) is None for step in saved.steps[:1] if isinstance(step, AwaitInOrder))
+        if not alive or _result(saved, view) != _result(made, view):
+            return made
+    return replace(saved, checks=made.checks)
 
 
 def _result(plan: Plan, view: ClusterView) -> tuple[object, ...]:

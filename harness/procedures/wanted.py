@@ -119,7 +119,17 @@ def _made(wanted: Wanted, view: ClusterView, look: Look) -> Plan:
         seen, why, todo = central.unsupported[:3]
         raise Refused(seen, why=why, todo=todo)
     if wanted.procedure == "documented":
-        return _documented(wanted, view)
+        plans: dict[str, Callable[[], Plan]] = {
+            "remove": lambda: documented.remove(view, wanted.node),
+            "add": lambda: documented.add(view, wanted.node),
+            "replace": lambda: documented.replace(view, wanted.node, wanted.spare),
+            "repair": lambda: documented.repair(view, wanted.node),
+            "recover": lambda: documented.recover(view),
+        }
+        if wanted.verb not in plans:
+            todo = "leave out --procedure documented"
+            raise BadInput(f"the documented procedure has no plan to {wanted.verb}", todo=todo)
+        return plans[wanted.verb]()
     if wanted.procedure == "careless" and wanted.verb == "kick":
         return careless.kick(view, wanted.node)
     if wanted.procedure != "guarded":
@@ -143,17 +153,3 @@ def _made(wanted: Wanted, view: ClusterView, look: Look) -> Plan:
     if wanted.verb == "remove":
         return (retire if wanted.from_kubernetes else guarded.remove)(view, wanted.node, options)
     return guarded.replace(view, wanted.node, wanted.spare, options)
-
-
-def _documented(wanted: Wanted, view: ClusterView) -> Plan:
-    plans: dict[str, Callable[[], Plan]] = {
-        "remove": lambda: documented.remove(view, wanted.node),
-        "add": lambda: documented.add(view, wanted.node),
-        "replace": lambda: documented.replace(view, wanted.node, wanted.spare),
-        "repair": lambda: documented.repair(view, wanted.node),
-        "recover": lambda: documented.recover(view),
-    }
-    if wanted.verb not in plans:
-        todo = "leave out --procedure documented"
-        raise BadInput(f"the documented procedure has no plan to {wanted.verb}", todo=todo)
-    return plans[wanted.verb]()
