@@ -22,18 +22,16 @@ SETTLES = 60.0
 """Cluster seconds until Kubernetes, raft and the start script have reacted to a fault."""
 
 ROWS = 3
-"""So many rows are in both databases before anything goes wrong."""
+"""Rows that are in both databases before anything goes wrong."""
 
 NEW = 100
 """How far a new address is from the old one."""
 
 _F = FaultKind
 _DAMAGED = (
-    NamedFault(
-        "nb-damaged", "nb's file is overwritten and the servers killed", ((0.0, _F.NB_DAMAGED), (0.0, _F.CRASH))
-    ),
-    NamedFault(
-        "sb-damaged", "sb's file is overwritten and the servers killed", ((0.0, _F.SB_DAMAGED), (0.0, _F.CRASH))
+    *(
+        NamedFault(kind.value, f"{db}'s file is overwritten and the servers killed", ((0.0, kind), (0.0, _F.CRASH)))
+        for db, kind in zip(DATABASES, (_F.NB_DAMAGED, _F.SB_DAMAGED), strict=True)
     ),
     NamedFault("kicked", "its servers are kicked from nb and sb, and its pod goes on starting"),
     NamedFault("new-address", "the machine has restarted with another address"),
@@ -105,21 +103,17 @@ def _happen(lab: LabExecutor, one: NamedFault, node: str) -> None:
 
 
 def _kick(lab: LabExecutor, node: str) -> None:
+    def is_kicked(database: Database) -> bool:
+        """Whether the leader has removed the node's server; if not, kick it."""
+        view = lab.view()
+        if (pair := view.leader(database)) is None or pair[1].change_pending:
+            return False
+        if entries := pair[1].entry_at(next(one.address for one in view.nodes if one.name == node)):
+            lab.kick(database, pair[0], entries[0].address)
+        return not entries
+
     for database in DATABASES:
-        lab.wait(partial(_kicked, lab, database, node), 2 * SETTLES, f"{node} to be kicked from {database}")
-
-
-def _kicked(lab: LabExecutor, database: Database, node: str) -> bool:
-    """Whether the leader has removed the node's server; if not, kick it."""
-    view = lab.view()
-    address = next(one.address for one in view.nodes if one.name == node)
-    pair = view.leader(database)
-    if pair is None or pair[1].change_pending:
-        return False
-    if not pair[1].entry_at(address):
-        return True
-    lab.kick(database, pair[0], pair[1].entry_at(address)[0].address)
-    return False
+        lab.wait(partial(is_kicked, database), 2 * SETTLES, f"{node} to be kicked from {database}")
 
 
 def _readdress(lab: LabExecutor, node: str) -> None:

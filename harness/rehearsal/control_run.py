@@ -31,6 +31,7 @@ from harness.procedures.wanted import Wanted, make
 from harness.rehearsal import fault_catalogue, single_run
 from harness.rehearsal.case import Case, PlannedFault, Position
 from harness.rehearsal.fault_context import OUT, FaultContext
+from harness.rehearsal.fault_injection import AT_ONCE
 from harness.rehearsal.lab_setup import opened
 from harness.rehearsal.single_run import RunSummary, Verdict
 from harness.rehearsal.statistics import broken_by, kind_of
@@ -41,15 +42,7 @@ SCHEDULES: tuple[tuple[int | None, bool], ...] = ((None, False), (None, True), (
 """Schedules of the control runs: a seed, and whether leadership was moved away from the first member before."""
 CHANGES = {"remove": -1, "add": 1}
 """What a verb does to the number of members."""
-AFTERWARDS = (
-    fault_catalogue.OperatorFault.KICKS,
-    fault_catalogue.OperatorFault.RESET,
-    fault_catalogue.OperatorFault.HELM,
-    fault_catalogue.OperatorFault.REINSTALL,
-    fault_catalogue.OperatorFault.TEMPLATE,
-    fault_catalogue.OperatorFault.HOLDS,
-    fault_catalogue.OperatorFault.LETS_GO,
-)
+AFTERWARDS = (fault_catalogue.OperatorFault.KICKS, *AT_ONCE)
 """Automation and people that come whether or not a procedure is at work."""
 BESIDE = ": automation kicks "
 """In a reason of P11: automation came second."""

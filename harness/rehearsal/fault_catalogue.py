@@ -167,11 +167,11 @@ def resolve(target: str, view: ClusterView, *, leaver: str = "", newcomer: str =
     if target in ("leaver", "newcomer"):
         return leaver if target == "leaver" else newcomer
     database, _, role = target.partition("-")
-    return (
-        _leader(view, Database(database))
-        if role == "leader"
-        else _follower(view, Database(database), (leaver, newcomer))
-    )
+    leader = _leader(view, Database(database))
+    if role == "leader":
+        return leader
+    found = [name for name, status in view.statuses(Database(database)) if status.is_member and name != leader]
+    return next((name for name in found if name not in (leaver, newcomer)), found[0] if found else "")
 
 
 def first_listed(view: ClusterView) -> str:
@@ -193,9 +193,3 @@ def other_end(node: str, view: ClusterView) -> str:
 def _leader(view: ClusterView, database: Database) -> str:
     pair = view.leader(database)
     return pair[0] if pair is not None else ""
-
-
-def _follower(view: ClusterView, database: Database, about: tuple[str, str]) -> str:
-    leader = _leader(view, database)
-    found = [name for name, status in view.statuses(database) if status.is_member and name != leader]
-    return next((name for name in found if name not in about), found[0] if found else "")

@@ -213,7 +213,11 @@ class FaultInjector(ExecutorWrapper):
         self._ended = True
         done = [fault for _, fault, _ in self._lab.fired()]
         if self._case.core and self._broken:
-            self._leave(choose)
+            # Draw the nodes that stay broken.
+            may = partial_heal.spare_sets(self._lab.view(), [*self._broken])
+            self.left = may[choose(partial_heal.CHOICE, len(may))]
+            words = f"left broken: {', '.join(self.left)}" if self.left else "all that is broken is mended"
+            self._timeline.happened(self._lab.now(), words, Kind.FAULT)
         ends = [Fault(FaultKind.HEAL)]
         for name in self.affected_nodes:
             if name not in self.left:
@@ -221,13 +225,6 @@ class FaultInjector(ExecutorWrapper):
         for fault in (*ends, *partial_heal.cuts_to_restore(done, self.left)):
             if fault.kind in self._lab.faults:
                 self._lab.inject(fault)
-
-    def _leave(self, choose: Choose) -> None:
-        """Draw the nodes that stay broken."""
-        may = partial_heal.spare_sets(self._lab.view(), [*self._broken])
-        self.left = may[choose(partial_heal.CHOICE, len(may))]
-        words = f"left broken: {', '.join(self.left)}" if self.left else "all that is broken is mended"
-        self._timeline.happened(self._lab.now(), words, Kind.FAULT)
 
     def await_others(self, seconds: float) -> None:
         """Let second operators go on until they are done or give up, for at most ``seconds`` of cluster time."""
@@ -388,14 +385,18 @@ class FaultInjector(ExecutorWrapper):
             ends = (node, other_end(node, self._lab.view()))
             if not ends[1]:
                 return
-        self._affect(ends)
+        self.affected_nodes.update(dict.fromkeys(ends))
+        self._world.forgiven |= {one.address for one in self._lab.view().nodes if one.name in ends}
         if partial_heal.is_lasting(trouble.kinds):
             self._broken.update(dict.fromkeys(ends))
         self._timeline.happened(self._lab.now(), f"{' and '.join(ends)}: {trouble.words}", Kind.FAULT)
         for after, kind in trouble.faults:
             fault = Fault(kind, () if kind is FaultKind.HEAL else ends)
             if kind is FaultKind.PARTITION and not after:
-                fault = self._one_side(node)
+                # The nodes that are cut off already are cut off again, so that all are on one side.
+                cuts = [one for _, one, _ in self._lab.fired() if one.kind in (kind, FaultKind.HEAL)]
+                apart = cuts[-1].nodes if cuts and cuts[-1].kind is kind else ()
+                fault = Fault(kind, tuple(dict.fromkeys((*apart, node))))
             if kind in ENDS and self._case.core:
                 continue  # a case that heals only a core does so at the end
             if after:
@@ -403,24 +404,16 @@ class FaultInjector(ExecutorWrapper):
             else:
                 injected.inject(fault)
 
-    def _one_side(self, node: str) -> Fault:
-        """Cut ``node`` off together with the nodes that are cut off already, so that they are on one side."""
-        fired = [fault for _, fault, _ in self._lab.fired() if fault.kind in (FaultKind.PARTITION, FaultKind.HEAL)]
-        apart = fired[-1].nodes if fired and fired[-1].kind is FaultKind.PARTITION else ()
-        return Fault(FaultKind.PARTITION, tuple(dict.fromkeys((*apart, node))))
-
-    def _affect(self, nodes: tuple[str, ...]) -> None:
-        for name in nodes:
-            self.affected_nodes[name] = None
-            node = self._lab.view().node(name)
-            if node is not None:
-                self._world.forgiven |= {node.address}
-
     def _to_operator(self, injected: InjectedFault, hands: OperatorFault) -> None:
         match hands:
             case OperatorFault.PAUSES:
                 injected.changed = True
-                self._nobody_types()
+                # Let time pass without this operator; second operators and automation go on.
+                until = self._lab.now() + SESSION_LOST_FOR
+                while self._second_operators and self._lab.now() < until:
+                    self._lab.sleep(1.0)
+                    self._others()
+                self._lab.sleep(max(0.0, until - self._lab.now()))
             case OperatorFault.LOST_ANSWER | OperatorFault.LOST_EXEC:
                 self._loses_answer = injected
                 self._answer_is_lost = CHANGES if hands is OperatorFault.LOST_ANSWER else EXECS
@@ -453,14 +446,6 @@ class FaultInjector(ExecutorWrapper):
             case OperatorFault.DIES:
                 injected.changed = self._dead = True
                 raise OperatorDied
-
-    def _nobody_types(self) -> None:
-        """Let time pass without this operator; second operators and automation go on."""
-        until = self._lab.now() + SESSION_LOST_FOR
-        while self._second_operators and self._lab.now() < until:
-            self._lab.sleep(1.0)
-            self._others()
-        self._lab.sleep(max(0.0, until - self._lab.now()))
 
     def _put_back(self, injected: InjectedFault, act: Callable[[LabExecutor], bool]) -> None:
         injected.changed = act(self._lab)

@@ -74,13 +74,8 @@ def problems(view: ClusterView, left: Sequence[str]) -> list[str]:
 def excuses(view: ClusterView, left: Sequence[str], newcomer: str, words: Sequence[str]) -> tuple[str, ...]:
     """Each of ``words`` (what is not in order) with the broken node of ``left`` that it waits for. Empty if one of them
     names no broken node: then the broken nodes are no excuse."""
-    found = []
-    for one in words:
-        node = _waits_for(view, left, newcomer, one)
-        if not node:
-            return ()
-        found.append(f"{node} was left broken: {one}")
-    return tuple(found)
+    nodes = {one: _waits_for(view, left, newcomer, one) for one in words}
+    return tuple(f"{nodes[one]} was left broken: {one}" for one in words) if all(nodes.values()) else ()
 
 
 def _waits_for(view: ClusterView, left: Sequence[str], newcomer: str, words: str) -> str:

@@ -74,13 +74,9 @@ def elsewhere(case: Case, backend: str) -> Case:
 
 def _addresses(plan: Plan) -> list[str]:
     """Every address in the plan's steps, in order."""
-    found: list[str] = []
-    for step in plan.steps:
-        for value in step.as_dict().values():
-            for item in value if isinstance(value, list) else [value]:
-                if isinstance(item, str) and host_of(item) == item and is_ip(item):
-                    found.append(item)
-    return found
+    values = (value for step in plan.steps for value in step.as_dict().values())
+    items = (item for value in values for item in (value if isinstance(value, list) else [value]))
+    return [item for item in items if isinstance(item, str) and host_of(item) == item and is_ip(item)]
 
 
 def _step(data: Mapping[str, Any], names: Mapping[str, str], known: Mapping[str, str]) -> Step:

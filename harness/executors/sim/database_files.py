@@ -77,7 +77,10 @@ def disks(spec: ClusterSpec) -> dict[tuple[str, Database], Disk]:
         given = [disk for (_, of), disk in found.items() if of is database]
         best = max(given, key=lambda disk: (disk.header.prev_index, len(disk.records)))
         for sid, address in best.configuration().items():
-            found.setdefault((host_of(address), database), _copy(best, sid, address))
+            kept = (one for one in best.records if not isinstance(one, LeaderRecord))
+            records: list[Record] = [one._replace(vote=None) if isinstance(one, TermRecord) else one for one in kept]
+            copy = Disk(replace(best.header, sid=sid, address=address), records)
+            found.setdefault((host_of(address), database), copy)
     return found
 
 
@@ -122,12 +125,3 @@ def _plain(disk: Disk) -> Disk:
     servers = tuple((sid, ours(address)) for sid, address in disk.header.servers)
     header = replace(disk.header, address=ours(disk.header.address), servers=servers)
     return Disk(header, [record(given) for given in disk.records])
-
-
-def _copy(disk: Disk, sid: str, address: str) -> Disk:
-    records: list[Record] = [
-        record._replace(vote=None) if isinstance(record, TermRecord) else record
-        for record in disk.records
-        if not isinstance(record, LeaderRecord)
-    ]
-    return Disk(replace(disk.header, sid=sid, address=address), records)

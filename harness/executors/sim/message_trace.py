@@ -39,10 +39,11 @@ def described(message: Message) -> str:
             return f"has the snapshot up to {message.last_index}"
         case m.Execute():
             return "a client's write"
-    return _of_elections(message) or _of_members(message)
+    return _of_changes(message)
 
 
-def _of_elections(message: Message) -> str:
+def _of_changes(message: Message) -> str:
+    """A message about another leader, or about other members."""
     match message:
         case m.VoteRequest():
             ask = "would you vote?" if message.pre_vote else "vote for me"
@@ -51,11 +52,6 @@ def _of_elections(message: Message) -> str:
             return f"{'would vote for' if message.pre_vote else 'vote:'} {message.vote[:4]}, term {message.term}"
         case m.BecomeLeader():
             return f"lead in my place, term {message.term}"
-    return ""
-
-
-def _of_members(message: Message) -> str:
-    match message:
         case m.AddServer():
             return "add me"
         case m.AddServerReply():

@@ -56,10 +56,6 @@ def _entry(record: EntryRecord) -> Appended:
     return Appended(index, term, data, servers)
 
 
-def _note(record: NoteRecord) -> Left | None:
-    return Left() if record.note == "left" else None
-
-
 def contents(header: Header, records: Iterable[Record]) -> Contents:
     """The content of a file."""
     facts = (FACTS[type(record)](record) for record in records)
@@ -84,7 +80,7 @@ FACTS: dict[type, Callable[[Any], Fact | None]] = {
     CommitRecord: lambda record: Committed(record.position),
     TermRecord: lambda record: Term(record.term, record.vote),
     LeaderRecord: lambda record: Led(record.term, record.sid),
-    NoteRecord: _note,
+    NoteRecord: lambda record: Left() if record.note == "left" else None,
     Rewrite: lambda effect: Rewritten(contents(effect.header, effect.records)),
     Begun: begun,
     Ended: _ended,
