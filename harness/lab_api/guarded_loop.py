@@ -6,6 +6,7 @@ So the API looks at modelled objects in one piece, though other threads change t
 from __future__ import annotations
 
 import asyncio
+import logging
 import selectors
 from collections.abc import Callable
 from contextlib import AbstractContextManager, nullcontext
@@ -34,4 +35,6 @@ class _Selector(selectors.DefaultSelector):
 
 def guarded_loop(guard: Guard) -> asyncio.AbstractEventLoop:
     """Everything that runs in it has to be on one thread."""
+    # asyncio warns of each write to a client that has gone, as one does that is killed while it watches.
+    logging.getLogger("asyncio").setLevel(logging.ERROR)
     return asyncio.SelectorEventLoop(_Selector(guard))
