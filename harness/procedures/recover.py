@@ -583,15 +583,17 @@ def _converted(view: ClusterView, nodes: list[Node], further: Further, files: Fi
     )
     typed: list[Step] = []
     both = {*view.node_ips}.intersection(*(health.live_hosts(view, db) for db in DATABASES))
+    healed: list[Database] = []  # these have got a live server for a dead one, and can spare another
     for number, node in enumerate(turns, start=1):
         old = told[node.name]
         anew = [db for db in DATABASES if db in old or node.address not in health.member_hosts(view, db)]
         there = files[node.name].names if node.name in files else None  # a run that was cut off may have renamed them
         served = [db for db, one in old.items() if one is not None and not health.is_joining(one)]
         typed += [steps.Backup(db, node.name) for db in served if there is None or db.file in there]
-        down, stale = _out_of_order(view, node), [db for db in old if stale_entries(view, db, node.address)]
+        down = (*(other.address for other in turns[number:]), *_out_of_order(view, node))
+        stale = [db for db in old if stale_entries(view, db, node.address)]
         typed += [steps.RemoveStale(db, node.name, node.address, down) for db in stale]
-        if both and any(is_needed(view, db, node) for db in DATABASES if db not in anew):
+        if both and any(is_needed(view, db, node) for db in DATABASES if db not in (*anew, *healed)):
             # Without a leader in sight, the first of NODE_IPS founds a cluster where it has no file.
             hosts = tuple(sorted(view.node_ips, key=lambda one: one not in both))
             typed += [steps.StopCentral((), ()), *listing(view, hosts)]
@@ -599,8 +601,8 @@ def _converted(view: ClusterView, nodes: list[Node], further: Further, files: Fi
             typed.append(steps.Scale(CENTRAL, len(view.node_ips)))
             continue
         typed += [steps.SetAside(db, node.name, node.address, view.directory, db in old) for db in anew]
-        later = (*(other.address for other in turns[number:]), *down)
-        typed.append(steps.RestartPod(node.name, node.address, tuple(db.value for db in anew), later))
+        typed.append(steps.RestartPod(node.name, node.address, tuple(db.value for db in anew), down))
+        healed += stale
     return typed
 
 

@@ -10,7 +10,7 @@ from contextlib import closing, suppress
 from dataclasses import replace
 
 import pytest
-from support_door import through_the_door
+from support_door import RECENT, through_the_door
 from truth.lab import Lab
 from truth.terminal import Terminal
 from truth.typist import Typist
@@ -225,3 +225,31 @@ def test_the_first_node_founds_no_cluster_again_while_a_removal_is_half_way(how,
         Typist(lab, plan, view).work()
     assert {status.cluster_id for _, status in lab.view().statuses(NB)} == {cluster}
     assert health.live_hosts(lab.view(), NB) == {"172.18.0.3", "172.18.0.4", "172.18.0.5"}
+
+
+def test_a_second_cluster_that_has_taken_in_the_newcomer_is_still_the_one_to_stop(tmp_path, monkeypatch):
+    """The first node loses its disk while a newcomer starts, which joins the old nb and the new sb."""
+    lab = executors.create("sim", ClusterSpec(members=3, spares=1, versions=RECENT))
+    lab.client().start()
+    real, new = through_the_door(lab, tmp_path, monkeypatch), lab.spec.node_names()[3]
+    clusters, pause = {db: lab.view().cluster_id(db) for db in Database}, real.pause
+
+    def wipe_first(workload):
+        if "172.18.0.6" in lab.view().node_ips:
+            hurt(lab, 0, (FaultKind.WIPE, A), (FaultKind.CRASH, A))
+            pause(workload)
+            raise InterruptedError
+        pause(workload)
+
+    with monkeypatch.context() as patch, suppress(InterruptedError):
+        patch.setattr(real, "pause", wipe_first)
+        run(real, make(Wanted("guarded", "replace", C, new), lab.view(), lab.files))
+    lab.sleep(120)
+    view = lab.view()
+    assert [dict(view.statuses(db))[new].cluster_id == clusters[db] for db in Database] == [True, False]
+    first = diagnose(view, {name: lab.files(name) for name in lab.spec.node_names()})[0]
+    assert first.todo.startswith(
+        f"stop the cluster on {A}, and keep its rows in a file: ovnswap plan recover --copy {B};"
+    )
+    run(lab, make(Wanted("guarded", "recover", B), view, lab.files))
+    assert {(db, one.cluster_id) for db in Database for _, one in lab.view().statuses(db)} == {*clusters.items()}

@@ -38,18 +38,24 @@ def _last_copy_finding(view: ClusterView, node: str, held: list[DatabaseCopy], f
     leaders = {db: pair for db in databases if (pair := view.leader(db)) is not None}
     names, others = " and ".join(map(str, databases)), list(dict.fromkeys(pair[0] for pair in leaders.values()))
     other = " and ".join(others)
-    keep, take = (f"ovnswap plan recover {one}" for one in (keeping(view, others[0], node), f"--copy {word(node)}"))
+    # A newcomer may have joined one cluster with nb, and the other one with sb.
+    apart = {name for db in DATABASES for name, one in view.statuses(db) if health.is_foreign(view, db, one)}
+    whole = (name for name in (*others, *dict(view.statuses(databases[0]))) if name not in {node, *apart})
+    kept = keeping(view, next(whole, others[0]), node)
+    keep, take = (f"ovnswap plan recover {one}" for one in (kept, f"--copy {word(node)}"))
     saved = [kubectl.save(view, db, node) for db in databases] if view.unknown and view.central_pod(node) else []
     first = "Save its copy; then" if saved else "Let a plan save its copy, and"
     todo = f"change nothing on {node}. {first} build the databases anew from it: {take}. "
     todo += f"To give up the rows on {node}, and keep what {other} has: {keep}"
     why = "a server that lost its disk leads there: whatever clears the files of the other one takes the data away"
     led = [(copy, leaders[copy.database][1]) for copy in held]
-    if all(len(copy.members) == 1 and (len(one.servers) > 1 or copy.index < one.log_end) for copy, one in led):
+    foreign = [copy for copy, one in led if copy.cluster_id != one.cluster_id]
+    alone = all(len(copy.members) == 1 and (len(one.servers) > 1 or copy.index < one.log_end) for copy, one in led)
+    if alone or all(copy in foreign and len(copy.members) < len(one.servers) for copy, one in led):
         todo = f"stop the cluster on {node}, and keep its rows in a file: {keep}; "
         todo += f"or, if the rows of {other} count less: {take}"
-        why = f"{node} has founded a cluster with an empty disk, and clients write to both"
-    foreign = [copy for copy in held if copy.cluster_id != leaders[copy.database][1].cluster_id]
+        why = f"{node} has founded a cluster" if alone else f"{node} is in a cluster that was founded"
+        why += " with an empty disk, and clients write to both"
     unseen = [name for name in others if (found := files.get(name)) is None or found.names is None] if foreign else []
     if unseen:
         old = foreign[0].cluster_id[:ID_DIGITS]
