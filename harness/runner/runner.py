@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Protocol
 
-from harness.cluster import ClusterView, rollout_order
+from harness.cluster import DATABASES, ClusterView, rollout_order
 from harness.cluster.addresses import is_ip
 from harness.diagnosis import forbidding
 from harness.errors import Inconclusive, Interrupted, OvnswapError, Refused, StepFailed, StoppedSafe
@@ -32,6 +32,9 @@ PATIENCE = 90.0
 LOADS = 2.5e-6
 """Cluster seconds that a server may need for each byte of its database, from another server and from its disk: three
 times what was measured with 60 MB on a busy machine."""
+
+SPLIT = 60.0
+"""Cluster seconds for which a step waits beside a cluster that was founded during the run: clients write to both."""
 
 ATTEMPTS = 3
 """How often a repeatable step may be sent, each time after a look at the cluster."""
@@ -128,6 +131,7 @@ class Runner:
         self._changed = False
         self._size = 0
         self._begun: Step | None = None
+        self._clusters: set[str | None] = set()
 
     def run(self) -> RunResult:
         """Run every step.
@@ -189,6 +193,8 @@ class Runner:
         started = self._executor.now()
         self._tell("started", number, step)
         view = self._executor.view()  # a person may have taken an hour for the answer
+        if number == 1 and self._plan.procedure == "guarded" and self._plan.verb in (*CHANGES, "repair"):
+            self._clusters = {status.cluster_id for db in DATABASES for _, status in view.statuses(db)}
         if step.satisfied(view):
             self._finish(number, step, "skipped", started, "")
             return
@@ -249,15 +255,23 @@ class Runner:
         raise StepFailed(left.seen, why=left.why, todo=left.todo or self._advice())
 
     def _await(self, number: int, step: Step) -> None:
-        last = ""
+        last, united = "", self._executor.now()
 
         def done() -> bool:
-            nonlocal last
+            nonlocal last, united
             view = self._executor.view()
             if (waiting := step.pending(view)) is not None:
                 if waiting != last:
                     self._tell("waiting", number, step, waiting)
                 step.tend(self._executor, view)
+                new = [
+                    name for db in DATABASES for name, one in view.leaders(db) if one.cluster_id not in self._clusters
+                ]
+                if not (new and self._clusters):
+                    united = view.at
+                elif view.at - united > SPLIT:
+                    seen, why = f"{new[0]} leads a cluster that was founded meanwhile", "clients write to both"
+                    raise StepFailed(seen, why=why, todo=self._advice())
             last = waiting or ""
             return waiting is None
 

@@ -19,7 +19,7 @@ from harness import executors
 from harness.cluster import CENTRAL, Database, health
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.spec import ClusterSpec
-from harness.errors import BadInput, NothingToDo, Refused
+from harness.errors import BadInput, NothingToDo, Refused, StepFailed
 from harness.procedures.wanted import Wanted, make
 from harness.procedures.ways_out import diagnose
 from harness.report.script import calls, functions, settings
@@ -237,15 +237,13 @@ def test_a_second_cluster_that_has_taken_in_the_newcomer_is_still_the_one_to_sto
     def wipe_first(workload):
         if "172.18.0.6" in lab.view().node_ips:
             hurt(lab, 0, (FaultKind.WIPE, A), (FaultKind.CRASH, A))
-            pause(workload)
-            raise InterruptedError
         pause(workload)
 
-    with monkeypatch.context() as patch, suppress(InterruptedError):
-        patch.setattr(real, "pause", wipe_first)
+    monkeypatch.setattr(real, "pause", wipe_first)
+    with pytest.raises(StepFailed, match=f"^{A} leads a cluster that was founded meanwhile"):
         run(real, make(Wanted("guarded", "replace", C, new), lab.view(), lab.files))
-    lab.sleep(120)
     view = lab.view()
+    assert lab.now() < 150, "it does not wait for the step's ten minutes"
     assert [dict(view.statuses(db))[new].cluster_id == clusters[db] for db in Database] == [True, False]
     first = diagnose(view, {name: lab.files(name) for name in lab.spec.node_names()})[0]
     assert first.todo.startswith(
