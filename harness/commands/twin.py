@@ -174,7 +174,7 @@ def _cluster(texts: Sequence[Text], databases: bool, options: ClusterOptions) ->
         lines = (f"ovn-central-{n} 1/1 Running 0 1d {host} {_made_up(host)}" for n, host in enumerate(hosts))
         texts = [*texts, Text("the statuses", "\n".join(lines))]
     known = read_cluster(texts, namespace=options.namespace)
-    told = tuple(words for words in known.assumptions if "was not asked" in words)
+    told = tuple(words for words in known.assumptions if words.startswith("not asked"))
     return Cluster(known.view, tuple((node.name, node.address) for node in known.view.nodes), told)
 
 

@@ -465,3 +465,4 @@ def test_example_releases_are_assumed_and_said() -> None:
     found = twin.of(PASTED, ClusterOptions())
     assert found.spec.versions == EXAMPLE_VERSIONS
     assert any("Kube-OVN is v1.13.15" in words for words in found.assumptions)
+    assert any(words.startswith("not asked, but others hear from them: nb ") for words in found.assumptions)
