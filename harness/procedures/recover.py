@@ -570,11 +570,11 @@ def _finish(view: ClusterView, gone: tuple[str, ...], further: Further, copy: st
 
 
 def _converted(view: ClusterView, nodes: list[Node], further: Further, files: Files) -> list[Step]:
-    """Those that run with files of another cluster, or with a copy that is given up, start anew, with a copy of the
-    cluster that is kept.
+    """Steps that let servers start anew with a copy of the cluster that is kept, if they run with files of another
+    cluster, or with a copy that is given up.
 
-    Servers that only join have nothing to back up, and come last: members of the old cluster dial all whom they know,
-    and who joins takes over the first cluster id that it hears.
+    Servers that only join have nothing to back up, and come last: members of the old cluster dial every address that
+    they know, and a joining server takes over the first cluster id that it hears.
     """
     told = {node.name: _of_other_clusters(view, node, further) for node in nodes}
     turns = [node for node in nodes if told[node.name]]
@@ -614,7 +614,7 @@ def _out_of_order(view: ClusterView, node: Node) -> tuple[str, ...]:
 
 
 def _of_other_clusters(view: ClusterView, node: Node, further: Further) -> dict[Database, MemberStatus | None]:
-    """What the servers in question say, None for one that does not answer."""
+    """The status of each server on ``node`` that is of another cluster or given up; None if it does not answer."""
     told = {db: dict(view.statuses(db)).get(node.name) for db in DATABASES}
     given_up = [db for db, copies in further.items() if any(copy.node == node.name for copy in copies)]
     return {
@@ -625,7 +625,7 @@ def _of_other_clusters(view: ClusterView, node: Node, further: Further) -> dict[
 
 
 def _joined(view: ClusterView, after: tuple[str, ...], nodes: list[Node]) -> list[Step]:
-    """Those who are no members yet, one by one; first those that run already."""
+    """Steps that bring the other nodes in, one after the other. Nodes whose pod runs already come first."""
     run = [node for node in nodes if view.central_pod(node.name) is not None]
     typed: list[Step] = []
     for node in run:

@@ -103,7 +103,7 @@ class Step:
     changed: ClassVar[str] = "PLAN-CHANGED"
     """The rule of ``ovnswap lint`` for an exported plan in which it is missing or moved."""
     reads: ClassVar[tuple[str, ...] | None] = None
-    """What it relies on; None: on anything, so that it can't change places with other steps."""
+    """Parts of the cluster that the step depends on. None: not known, so the step keeps its place."""
     writes: ClassVar[tuple[str, ...]] = ()
 
     def __init_subclass__(cls, **kwargs: Any) -> None:
