@@ -109,7 +109,7 @@ class _Reader:
         self._prose = call.prose or self._prose
         below = next((one.prose for one in self._section.calls if one.line > call.line), "")
         servers = SERVER.finditer(" ".join([*call.output, below])) if self._kicks else ()
-        answered = any(int(one[3]) == database.raft_port for one in servers)  # the page shows the list of members
+        answered = len({one[1] for one in servers if int(one[3]) == database.raft_port}) > 1  # not the leaver alone
         if verb == "healthy" or (call.seen and not self._kicked and (answered or _EVERY_MEMBER.search(self._prose))):
             self._healthy.add(database)
             if len(self._healthy) == len(Database):

@@ -114,7 +114,7 @@ WRITTEN = {
     "SetEnv RolloutStatus SetEnv RolloutStatus RemoveDirectory",
     "wiki.zh.md": "Backup Backup ListPods ShowStatus ShowStatus CheckStatus ShowStatus Kick ShowStatus Kick Unlabel "
     "Scale SetEnv RolloutStatus SetEnv ListPods DeletePods SetEnv RolloutStatus RemoveDirectory",
-    "session.txt": "ListPods ShowStatus AwaitInOrder Kick Kick Unlabel Scale SetEnv RemoveDirectory RolloutStatus",
+    "session.txt": "ListPods ShowStatus ShowStatus Kick Kick Unlabel Scale SetEnv RemoveDirectory RolloutStatus",
     "steps.md": "ListPods ShowStatus Kick ConfirmKicked ShowStatus Kick Unlabel Sleep Scale SetEnv RolloutStatus "
     "RemoveDirectory",
     "retries.sh": "CheckStatus CheckStatus RemoveDirectory Label Scale SetEnv RolloutStatus ConfirmJoined "
