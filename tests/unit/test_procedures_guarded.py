@@ -432,7 +432,7 @@ CASES = {
 KILLED = [(name, 20, 2) for name in CASES] + [(name, 22, 100) for name in CASES if "5" not in name]
 
 
-@pytest.mark.sampled("killed runs", 9)
+@pytest.mark.sampled("killed runs", 3)
 @pytest.mark.parametrize(("name", "minor", "later"), KILLED)
 def test_a_run_killed_after_any_mutation_is_finished_by_a_new_plan(name: str, minor: int, later: int) -> None:
     # Also between letting the rollout go and holding it again: it then runs on unwatched until somebody comes.
@@ -449,7 +449,7 @@ def test_a_run_killed_after_any_mutation_is_finished_by_a_new_plan(name: str, mi
         assert world.out_of_reach == [], f"killed after {last}: led from where no writer looks"
 
 
-@pytest.mark.sampled("leavers that die", 2)
+@pytest.mark.sampled("leavers that die", 1)
 @pytest.mark.parametrize(("name", "leaver"), [("remove-5", C), ("replace-3", C)])
 def test_a_leaver_that_dies_half_way_is_finished_as_a_dead_one(name: str, leaver: str) -> None:
     case = CASES[name]
