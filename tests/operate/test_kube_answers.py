@@ -8,6 +8,7 @@ import gzip
 import hashlib
 import json
 import os
+import re
 import socket
 from contextlib import nullcontext
 from dataclasses import replace
@@ -204,6 +205,13 @@ def test_a_role_that_sees_no_namespace_is_not_told_that_there_is_no_kube_ovn(rea
         discovery.find(SimpleNamespace(read=read, request=lambda *_, **_options: {"items": []}), "uid", None)
 
 
+def test_of_two_installations_none_is_chosen():
+    items = [{"metadata": {"namespace": name}} for name in ("one", "two")]
+    api = SimpleNamespace(read=lambda *_, **_options: {"items": items}, request=lambda *_, **_options: {"items": []})
+    with pytest.raises(Refused, match="in each of one, two"):
+        discovery.find(api, "uid", None)
+
+
 def test_a_missing_permission_is_named_as_kubectl_takes_it():
     api = SimpleNamespace(read=lambda *_: {})
     needs = [one for one in permissions.OBSERVE if one.verb == "get"][:5]
@@ -359,6 +367,51 @@ def test_a_change_of_somebody_else_that_waits_in_the_template_is_seen_on_ovn_cen
     spec = {"paused": True, "template": {"spec": {"containers": [{"name": CENTRAL, "image": "another"}]}}}
     real.objects.patch("Deployment", "kube-system", CENTRAL, {"spec": spec})
     assert [one.name for one in real.view().workloads if one.unsupported] == [CENTRAL]
+
+
+@pytest.mark.parametrize(
+    ("brake", "updated", "behind"), [(30, 2, [C]), (30, 3, []), (0, 2, [])], ids=["behind", "admission", "not our run"]
+)
+def test_a_pod_is_behind_if_it_differs_and_the_deployment_that_we_brake_counts_fewer(real, brake, updated, behind):
+    def braked(found):
+        for one in found["items"]:
+            is_central = one["metadata"]["name"] == CENTRAL
+            one["spec"]["minReadySeconds"], one["status"]["updatedReplicas"] = (
+                (brake, updated) if is_central else (30, 0)
+            )
+        edited(real, "list_namespaced_pod", other_image)
+
+    def other_image(found):
+        for one in found["items"]:
+            if one["spec"]["nodeName"] == C:
+                one["spec"]["containers"][0]["image"] = "another"
+
+    edited(real, "list_namespaced_deployment", braked)
+    assert [pod.node for pod in real.view().pods if pod.behind] == behind
+
+
+def test_a_backup_goes_into_the_directory_that_was_named(real, tmp_path, monkeypatch):
+    monkeypatch.setattr(ovsdb_commands, "backup", lambda *words: words[-1])
+    assert real.backup(NB, A).parent == tmp_path
+
+
+def test_the_files_of_a_server_that_knows_no_leader_are_read_though_there_is_one(scripted, commands):
+    said = scripted.status_text(
+        NB, follower := next(one for one in (A, B) if one != scripted.view().leader(NB)[0])
+    ).text
+    alone = printed(re.sub(r"Leader: \w+", "Leader: unknown", said))
+    commands.answers = [alone] if follower == A else [printed(scripted.status_text(NB, A).text), alone]
+    scripted.view()
+    commands.answers = [printed(f"{NB.file}\n"), printed("")]
+    scripted.files(follower)
+    assert commands.sent[-1][1][5:] == [NB.file]
+
+
+def test_a_later_look_at_a_big_cluster_asks_for_no_single_node(real, monkeypatch):
+    monkeypatch.setattr(big_cluster, "NODES", 3)
+    real.view()
+    once(real, "read_node", failing(403))
+    assert len(real.view().nodes) == 4
 
 
 def test_what_is_not_there_is_named(real):
@@ -559,6 +612,20 @@ def test_a_request_to_stop_is_tried_five_times_against_renewals(real, status, er
     assert len(sent) == tries
 
 
+def test_a_dead_run_is_watched_once_though_our_answer_is_lost(lab, real):
+    def lost(carry_out):
+        carry_out()
+        raise Failure(0, "reset", sent=True)
+
+    real.lock._stop.set()
+    lab.kube.store.patch(*LEASE, ELSEWHERE)
+    lab.sleep(lease.TTL + 1.0)
+    once(real, "replace", lost)
+    began = lab.now()
+    assert real.acquire("next").run_id == "theirs"
+    assert lab.now() - began < lease.TTL + 5
+
+
 def test_a_lock_that_another_run_took_while_our_answer_was_lost_is_not_ours(lab, real):
     def lost(carry_out):
         carry_out()
@@ -622,6 +689,7 @@ NEW = "1, told agents ab"
         (f"{NEW}, restarted agents abc, client-unready agents a", {"max_surge": 1}, True, 0, ""),
         (f"{NEW}, restarted agents abc, client-terminating agents a", {"max_surge": 1}, True, 0, ""),
         (f"{NEW}, restarted agents abc", {"replicas": 4}, True, 0, ""),
+        (NEW, {}, True, 0, "abc"),
         (f"{NEW}, restarted agents ab, kubelet-down c, told agents a", {"updated": 2}, True, 300, "c"),
         (f"{NEW}, restarted agents ab, kubelet-down c, told agents a", {"updated": 1}, True, 0, None),
     ],

@@ -30,7 +30,7 @@ from harness.cluster.rollout_order import DELETION_COST
 
 NAMES = "abcdefg"
 AT = {name: f"10.0.0.{number}" for number, name in enumerate(NAMES, 1)}
-CLIENTS = {"agents": "ovs-ovn", "controller": "kube-ovn-controller"}
+CLIENTS = {"agents": "ovs-ovn", "controller": "kube-ovn-controller", "monitor": "kube-ovn-monitor"}
 CONTROL_PLANE = "node-role.kubernetes.io/control-plane"
 
 
@@ -293,6 +293,9 @@ class Troubled:
         new = {"cluster_id": None, "server_id": server_id(db, 8), "status": "joining cluster", "servers": ()}
         self._says(db, node, lambda _: {**new, "role": "follower", "leader": "unknown"})
         self.disks[node][db.file] = None
+
+    def leaving(self, db, node):
+        self._says(db, node, lambda _: {"status": "leaving cluster"})
 
     def adding(self, db, node):
         sid = server_id(db, 8)[:4]

@@ -142,6 +142,13 @@ def test_the_journal_hears_of_each_change_of_a_server_and_of_how_many_may_fail()
     assert noted == [("server", "nb", "c", AT["c"], 1000.0, "", 0, "", ()), ("margin", "nb", 1000.0, 0)]
 
 
+def test_a_server_that_was_never_seen_has_no_lane():
+    recorder = Recorder()
+    recorder.observe(troubled("3, unasked sb c").view)
+    lanes = recorder.recording("sim", "", ()).lanes
+    assert " ".join(f"{lane.database}-{lane.node}" for lane in lanes) == "nb-a nb-b nb-c sb-a sb-b"
+
+
 def test_each_attempt_has_its_own_steps_and_the_one_that_is_under_way_counts():
     recorder = Recorder()
     for kind in ("started", "failed"):
