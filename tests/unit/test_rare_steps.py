@@ -64,7 +64,7 @@ def test_where_a_step_is_typed_and_how_long_it_takes(step, cluster, typed):
 
 def test_a_pod_without_a_node_goes_at_once_and_is_awaited():
     view = healthy(3).put_pod(POD[C], node=None, ready=False).view()
-    assert "while kubectl get" in lines.roll(view, view.pods_of(CENTRAL)[2], None, "")[1]
+    assert "while ! kubectl get" in lines.roll(view, view.pods_of(CENTRAL)[2], None, "")[1]
 
 
 @pytest.mark.parametrize(("ready", "pod"), [(True, POD[A]), (False, "<POD>")])
