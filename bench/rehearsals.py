@@ -2,7 +2,8 @@
 ``python bench/rehearsals.py [CHECKOUT] [--members 3] [--verbs remove,add] [--faults A,B|all] [--every] [--sample N]``.
 
 Measured is the first round, or with ``--every`` all single faults; with ``--sample`` only so many runs, spread evenly,
-which stand for the others. The two checkouts take turns, so that other work on the machine slows both alike.
+which stand for the others (with fewer than a hundred, quotients err by a third). The two checkouts take turns, so that
+other work on the machine slows both alike.
 """
 
 from __future__ import annotations
