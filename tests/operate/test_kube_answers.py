@@ -239,6 +239,11 @@ def test_how_a_command_has_ended(out, status, verdict, error):
     assert (result.verdict.value, result.error) == (verdict, error)
 
 
+def test_a_connection_that_breaks_is_told_in_its_own_words():
+    assert pod_exec.ended(b"", b"", b"", "reset by peer").error == "reset by peer"
+    assert pod_exec._refused(ApiException(None, "no route -+-+- b'x'")).error == "exec: no route -+-+- b'x'"
+
+
 @pytest.mark.parametrize(
     ("reason", "verdict", "error"),
     [
@@ -390,6 +395,18 @@ def test_a_pod_is_behind_if_it_differs_and_the_deployment_that_we_brake_counts_f
     assert [pod.node for pod in real.view().pods if pod.behind] == behind
 
 
+def test_only_containers_of_ovn_central_that_run_are_asked(real):
+    def edit(found):
+        for pod in found["items"]:
+            if (pod["metadata"]["labels"]["app"], pod["spec"]["nodeName"]) == (CENTRAL, C):
+                pod["status"]["containerStatuses"][0]["state"] = {"waiting": {}}
+            elif pod["spec"]["nodeName"] == D:
+                pod["status"]["containerStatuses"] = [{"name": CENTRAL, "state": {"running": {}}}]
+
+    edited(real, "list_namespaced_pod", edit)
+    assert {report.node for report in real.view().reports} == {A, B}
+
+
 def test_a_backup_goes_into_the_directory_that_was_named(real, tmp_path, monkeypatch):
     monkeypatch.setattr(ovsdb_commands, "backup", lambda *words: words[-1])
     assert real.backup(NB, A).parent == tmp_path
@@ -405,6 +422,14 @@ def test_the_files_of_a_server_that_knows_no_leader_are_read_though_there_is_one
     commands.answers = [printed(f"{NB.file}\n"), printed("")]
     scripted.files(follower)
     assert commands.sent[-1][1][5:] == [NB.file]
+
+
+def test_a_node_that_has_lost_its_label_since_the_list_is_still_asked_for(lab, real, monkeypatch):
+    monkeypatch.setattr(big_cluster, "NODES", 3)
+    real.label_node(D, *real.installation.label)
+    real.view()
+    real.label_node(D, real.installation.label[0], None)
+    assert [node.name for node in real.view().labelled()] == [A, B, C]
 
 
 def test_a_later_look_at_a_big_cluster_asks_for_no_single_node(real, monkeypatch):
@@ -610,6 +635,14 @@ def test_a_request_to_stop_is_tried_five_times_against_renewals(real, status, er
     with pytest.raises(error):
         lease.ask_to_stop(real.api, "kube-system", "this-run", "wang")
     assert len(sent) == tries
+
+
+def test_a_lock_that_was_given_back_is_not_renewed_though_the_server_has_not_heard_of_it(real):
+    lock = real.lock
+    once(real, "replace", failing(503))
+    real.close()
+    lock.step = "late"
+    assert lease.read(real.api, "kube-system").step == ""
 
 
 def test_a_dead_run_is_watched_once_though_our_answer_is_lost(lab, real):

@@ -161,6 +161,7 @@ def mutated(kind, step):
         ("unchecked", KICK, "3, dead b", False, True),
         ("unawaited", KICK, "3, dead b", True, False),
         ("leader-only", KICK, "3, dead b", True, True),
+        ("leader-only", KICK, "5, kicked nb c, dead b", False, False),
         ("leader-only", KICK, "5, kicked nb c, cut-off nb b 480, no-leader sb", False, False),
         ("leader-only", steps.KeepPodForLast("c"), "3, dead b", False, False),
         ("leader-only", steps.KeepPodForLast("c"), "3, no-leader sb", True, False),
