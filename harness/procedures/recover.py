@@ -208,7 +208,7 @@ def _loss(view: ClusterView, database: Database, copies: Iterable[DatabaseCopy],
     """What is known of a database without a leader that counts; None if there is no copy."""
     every = [one for one in copies if one.database is database]
     found = [one for one in every if one.members and not was_replaced(one, every)]
-    clusters = _clusters(database, found, copy)
+    clusters = _clusters(database, found, copy, every)
     held = [one for one in found if one.cluster_id in clusters]
     files = [one for one in held if not one.is_kept]
     held = [one for one in held if not one.is_kept or not any(other.covers(one) for other in files)]
@@ -224,7 +224,7 @@ def _loss(view: ClusterView, database: Database, copies: Iterable[DatabaseCopy],
     return Loss(database, same, missing, left, needed, left < needed or view.leader(database) is not None)
 
 
-def _clusters(database: Database, found: list[DatabaseCopy], copy: str) -> set[str]:
+def _clusters(database: Database, found: list[DatabaseCopy], copy: str, every: list[DatabaseCopy]) -> set[str]:
     """The cluster that counts: that of the node ``copy``, or else the only one with several members, as a server that
     has lost its disk founds one for itself. Files that were set aside count where there is no such cluster. One that a
     recovery has made counts beside the old one as soon as clients may have written there."""
@@ -234,7 +234,7 @@ def _clusters(database: Database, found: list[DatabaseCopy], copy: str) -> set[s
         if clusters := {one.cluster_id for one in copies if one.node == copy}:
             return clusters
     several = {one.cluster_id for one in used if len(one.members) > 1}
-    made = {one.node for one in found if LAST_COPY in one.name and one.cluster_id in several}
+    made = {one.node for one in every if LAST_COPY in one.name and one.cluster_id in several}
     served = {one.cluster_id for one in used if one.node in made and one.index > FIRST_ENTRIES} if several else set()
     clusters = several | served or {one.cluster_id for one in found}
     if len(clusters) > 1:
