@@ -369,6 +369,8 @@ def test_a_server_that_never_answered_is_silent_also_during_a_rollout(scripted, 
 
 
 def test_a_change_of_somebody_else_that_waits_in_the_template_is_seen_on_ovn_central_alone(lab, real):
+    real.pause(CENTRAL)
+    assert not real.view().workload(CENTRAL).unsupported
     spec = {"paused": True, "template": {"spec": {"containers": [{"name": CENTRAL, "image": "another"}]}}}
     real.objects.patch("Deployment", "kube-system", CENTRAL, {"spec": spec})
     assert [one.name for one in real.view().workloads if one.unsupported] == [CENTRAL]
