@@ -240,7 +240,7 @@ def _checks(
         members = len(after) if best.order.cost.without else max(3, len(after))
         for check in plan_checks.restarts(view, members, options.accept_stall):
             if old is not None and new is not None:  # where one is replaced already, there is nobody else who could be
-                yield changed(check, todo="accept that: --accept-stall")
+                yield check if check.verdict == preflight.OK else changed(check, todo="accept that: --accept-stall")
             elif check.verdict == preflight.REFUSED and old is not None and (back := _back(view, old)):
                 todo = f"bring its server back, if {old.name} is alive, and type the same again when it answers; or "
                 yield changed(check, todo=todo + check.todo, commands=back)

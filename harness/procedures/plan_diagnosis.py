@@ -38,7 +38,8 @@ def judged(
         names = ", ".join(map(view.name_at, sorted(mended)))
         why = "somebody has left it half done; who is still at it would work against this plan"
         todo = "see that nobody else changes the cluster now, and that a member without a pod still has its files"
-        checks = [replace(one, verdict=WARN) if one.hosts and own.issuperset(one.hosts) else one for one in checks]
+        mendable = [one for one in checks if one.hosts and own.issuperset(one.hosts) and one.id != "NODE"]
+        checks = [replace(one, verdict=WARN) if one in mendable else one for one in checks]
         checks.append(Check(MENDED, WARN, f"the plan puts {names} right, too", why, todo, hosts=tuple(sorted(mended))))
     if plan.new is not None:  # a server is to join
         checks += tls.tls_switched.found(view)
