@@ -362,7 +362,7 @@ unready() (
 # takes its pod whichever member is lost meanwhile
 settle() {
   [ "$(central '{.status.availableReplicas}')" = \
-    "$(central '{.status.readyReplicas}')" ] || sleep 30
+    "$(central '{.spec.replicas}')" ] || sleep 30
 }
 # let_go LEFT: until LEFT old pods are left; then it is held, also on Ctrl-C.
 # Its callers trap these signals too, so that they wait for the hold

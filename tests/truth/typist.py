@@ -60,13 +60,13 @@ class Watch:
 
 def watch_idle_rollout(lab: Lab) -> list[float]:
     """Gets the times at which the rollout is let go, and waits for minReadySeconds to take its next pod: it then takes
-    the pod whichever member is lost meanwhile."""
+    the pod whichever member is lost meanwhile. The pause may come some seconds after the new pod."""
     times: list[float] = []
 
     def look() -> None:
         view = lab.view()
         central, pods = view.workload(CENTRAL), [pod for pod in view.pods_of(CENTRAL) if pod.active]
-        young = [pod for pod in pods if pod.ready and view.at - pod.ready_since < rollout_order.BRAKE - 5]
+        young = [pod for pod in pods if pod.ready and 5 < view.at - pod.ready_since < rollout_order.BRAKE - 5]
         if young and not central.paused and rollout_order.outdated(view, central) and all(pod.ready for pod in pods):
             times.append(lab.now())
 
