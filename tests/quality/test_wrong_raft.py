@@ -49,7 +49,7 @@ PLANTED = (
     Planted(wrong.votes_for_any_log, "S8"),
     Planted(wrong.new_leader_tidies_up, "S4", faults=0),
     Planted(wrong.half_commits, "S7"),
-    Planted(wrong.who_answers_is_a_quorum, "S7"),
+    Planted(wrong.who_answers_is_a_quorum, "S7", faults=2),
     Planted(wrong.overwrites_what_it_has, "S6"),
     Planted(wrong.commits_without_a_match, "S6"),
     Planted(wrong.deposed_leader_is_obeyed, "S1"),
