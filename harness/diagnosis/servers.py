@@ -47,7 +47,7 @@ class Server:
         return self.takes_part or self.connected
 
     def is_down(self, view: ClusterView) -> bool:
-        """Whether there is evidence that it does not run. Not having been asked is none."""
+        """Whether there is evidence that the server does not run. Not having been asked is no evidence."""
         if self.runs:
             return False
         if self.is_lost(view) or (self.heard_ms or 0) >= GONE_MS:
@@ -68,8 +68,14 @@ def pods_are_listed(view: ClusterView) -> bool:
     return any(pod.node for pod in view.pods_of(CENTRAL))
 
 
+def is_untold(view: ClusterView, database: Database) -> bool:
+    """Whether the texts say nothing of ``database``, though they tell of the other one or of the pods."""
+    told = bool(view.reports) or (bool(view.unknown) and pods_are_listed(view))
+    return told and not any(report.database is database for report in view.reports)
+
+
 def configured(view: ClusterView, database: Database) -> tuple[Server, ...]:
-    """Every server of the configuration that counts, in its order."""
+    """Every server of the configuration that counts (:func:`health.members`), in its order."""
     own = [status for _, status in view.statuses(database) if not health.is_foreign(view, database, status)]
     return tuple(_server(view, database, entry, own) for entry in health.members(view, database))
 

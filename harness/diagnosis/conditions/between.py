@@ -8,8 +8,7 @@ from harness.cluster import DATABASES, ClusterView, Remark, health
 from harness.cluster.preflight import Check
 from harness.diagnosis.base import Files, Seen, condition
 from harness.diagnosis.kubectl import namespaced
-from harness.diagnosis.leaderless import is_untold
-from harness.diagnosis.servers import pods_are_listed
+from harness.diagnosis.servers import is_untold, pods_are_listed
 from harness.steps.lines import every_status
 from harness.util.shell import word
 

@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from dataclasses import replace
+from dataclasses import dataclass, replace
+from enum import Enum
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Fact, MemberStatus, health
 from harness.cluster.addresses import host_of, split_list
@@ -12,10 +13,67 @@ from harness.cluster.raft_status import has_no_cluster
 from harness.diagnosis import kubectl, plan_checks
 from harness.diagnosis.base import Files, Seen, condition
 from harness.diagnosis.conditions.of_plans import refused
-from harness.diagnosis.leaderless import Leaderless, Reason, is_untold, why
 from harness.diagnosis.outsiders import joiners
-from harness.diagnosis.servers import Server, ago, configured, needed, unheard
+from harness.diagnosis.servers import Server, ago, configured, is_untold, needed, pods_are_listed, unheard
 from harness.steps.lines import every_status
+
+
+class Reason(Enum):
+    """NOT_ASKED: servers that were not asked may lead. ELECTION: enough servers run. AWAY: too few, and some may come
+    back. LOST: too few, for good."""
+
+    NOT_ASKED = "not asked"
+    ELECTION = "election"
+    AWAY = "away"
+    LOST = "lost"
+
+
+@dataclass(frozen=True, slots=True)
+class Leaderless:
+    """``servers``: the servers to ask, or the missing ones, depending on the reason."""
+
+    reason: Reason
+    servers: tuple[Server, ...]
+    leader: Server | None = None
+    """The server that a follower names as its leader."""
+
+
+def why(view: ClusterView, database: Database) -> Leaderless | None:
+    """Why ``database`` has no known leader; None if its leader was asked, or if no server answers. If all servers that
+    were asked are still joining, the other servers may know a leader."""
+    pair = view.leader(database)
+    servers = configured(view, database)
+    if pair is not None:
+        if not view.leader_is_derived(database):
+            return None
+        leader = next(server for server in servers if server.entry.is_self)
+        return Leaderless(Reason.NOT_ASKED, (leader,), leader)
+    if not servers:
+        joining = {node for node, _ in view.statuses(database)}
+        pods = [pod for pod in view.pods_of(CENTRAL) if pod.active and pod.node]
+        others = not pods or any(view.report(database, str(pod.node)) is None for pod in pods)
+        return Leaderless(Reason.NOT_ASKED, ()) if joining and others else None
+    up = sum(server.takes_part for server in servers)
+    if up >= needed(servers):
+        return Leaderless(Reason.ELECTION, ())
+    missing = tuple(server for server in servers if not server.takes_part)
+    doubtful = tuple(server for server in missing if not server.is_down(view) or _may_run(view, server))
+    if up + len(doubtful) >= needed(servers):
+        there = (server for server in doubtful if server.node is not None or not view.knows(Fact.NODES))
+        asked = tuple(server for server in there if server.report is None)
+        return Leaderless(Reason.NOT_ASKED, asked) if asked else Leaderless(Reason.ELECTION, ())
+    lost = sum(server.is_lost(view) for server in missing)
+    silent = tuple(server for server in missing if not server.connected)
+    return Leaderless(Reason.LOST if len(servers) - lost < needed(servers) else Reason.AWAY, silent)
+
+
+def _may_run(view: ClusterView, server: Server) -> bool:
+    """Whether a server may be well though the servers that were asked hear nothing from it: they may be cut off
+    themselves. Nobody asked it, and its pod is Ready, or not known. On a node that is not Ready, nobody can be
+    asked."""
+    if server.report is not None or server.is_lost(view) or (server.node is not None and not server.node.ready):
+        return False
+    return not pods_are_listed(view) or (server.pod is not None and server.pod.ready)
 
 
 @condition("majority-lost", explains=("LEADER", "ALIVE", "PODS", "HALFWAY", "DRIFT", "Q-ROLL"))
@@ -67,7 +125,7 @@ def majority_away(view: ClusterView, files: Files) -> Iterator[Check]:
 
 @condition("no-answer", explains=("LEADER", "PODS", "HALFWAY", "DRIFT", "label"), general=True)
 def no_answer(view: ClusterView, files: Files) -> Iterator[Check]:
-    """One finding for all databases of which it is so."""
+    """One finding for all databases of which no server answers."""
     silent = [database for database in DATABASES if _is_silent(view, database)]
     if not silent:
         return
@@ -107,39 +165,35 @@ def leader_not_asked(view: ClusterView, files: Files) -> Iterator[Check]:
     """A finding for each database whose leader is known by name alone, or not at all."""
     for database in DATABASES:
         found = why(view, database)
-        if found is not None and found.reason is Reason.NOT_ASKED:
-            yield _leader_not_asked_finding(view, database, found)
-
-
-def _leader_not_asked_finding(view: ClusterView, database: Database, found: Leaderless) -> Check:
-    terms = {
-        one.node: one.status.term for one in view.reports if one.database is database and one.status and not one.derived
-    }
-    name = max(terms, key=terms.__getitem__, default="nobody")
-    names = ", ".join(server.name for server in found.servers) or "any member"
-    leader, alone = found.leader, len(found.servers) == 1
-    asked = kubectl.ask(view, database, found.servers[0].name) if alone else every_status(database, view.namespace)
-    if leader is not None:
-        heard = "" if leader.heard_ms is None else f", heard from {ago(leader.heard_ms)} ago"
-        seen = f"{database} is led by {leader.name}{heard}, and its own status is not known"
-        evidence = f"{database} status of {name}: Leader: {leader.entry.nickname}{heard}"
-    else:
-        seen = f"{database} has no leader that {name} knows of, and nobody has asked {names}"
-        evidence = f"{database} status of {name}: Leader: unknown"
-    return Seen(
-        seen,
-        "only the leader knows which members have everything and whether a change is under way",
-        "add what this prints" if view.unknown else "",  # the tool itself has asked the others
-        (asked,) if view.unknown else (),
-        (evidence,),
-        databases=(database.value,),
-    )
+        if found is None or found.reason is not Reason.NOT_ASKED:
+            continue
+        asked_itself = (one for one in view.reports if one.database is database and not one.derived)
+        terms = {one.node: one.status.term for one in asked_itself if one.status}
+        name = max(terms, key=terms.__getitem__, default="nobody")
+        names = ", ".join(server.name for server in found.servers) or "any member"
+        leader, alone = found.leader, len(found.servers) == 1
+        asked = kubectl.ask(view, database, found.servers[0].name) if alone else every_status(database, view.namespace)
+        if leader is not None:
+            heard = "" if leader.heard_ms is None else f", heard from {ago(leader.heard_ms)} ago"
+            seen = f"{database} is led by {leader.name}{heard}, and its own status is not known"
+            evidence = f"{database} status of {name}: Leader: {leader.entry.nickname}{heard}"
+        else:
+            seen = f"{database} has no leader that {name} knows of, and nobody has asked {names}"
+            evidence = f"{database} status of {name}: Leader: unknown"
+        yield Seen(
+            seen,
+            "only the leader knows which members have everything and whether a change is under way",
+            "add what this prints" if view.unknown else "",  # the tool itself has asked the others
+            (asked,) if view.unknown else (),
+            (evidence,),
+            databases=(database.value,),
+        )
 
 
 @condition("leader-alone", explains=("LEADER", "ALIVE"))
 def leader_alone(view: ClusterView, files: Files) -> Iterator[Check]:
-    """A finding for each database whose leader hears from no majority, and whose others do not answer or do not hear
-    from it either."""
+    """A finding for each database whose leader hears from no majority, while the silent members do not answer, or do
+    not hear from the leader either."""
     for database in DATABASES:
         pair = view.leader(database)
         if pair is None or view.leader_is_derived(database):
@@ -159,7 +213,7 @@ def leader_alone(view: ClusterView, files: Files) -> Iterator[Check]:
 
 
 def _is_unheard(server: Server, leader: MemberStatus) -> bool:
-    """Whether several heartbeats got lost between both: there are three in an election timer."""
+    """Whether several heartbeats got lost between ``server`` and its leader: there are three in an election timer."""
     late = leader.election_timer / 2
     if server.heard_ms is not None and server.heard_ms < late:
         return False
@@ -215,7 +269,7 @@ def _is_told(view: ClusterView, database: Database) -> bool:
 
 @condition("no-connection")
 def no_connection(view: ClusterView, files: Files) -> Iterator[Check]:
-    """A finding for each pair, while they have a leader: without one, other conditions say more."""
+    """A finding for each pair of followers without a connection. Without a leader, other conditions say more."""
     for database in DATABASES:
         if view.leader(database) is not None:
             for one, other in health.unconnected(view, database):
