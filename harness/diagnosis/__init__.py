@@ -11,10 +11,10 @@ from harness.diagnosis.conditions import CATALOGUE
 
 
 def findings(view: ClusterView, files: Files | None = None) -> tuple[Check, ...]:
-    """Every condition that ``view`` shows, the ones that forbid a change first; empty if all is in order. Where a plan
-    is the way out, none is named: :func:`harness.procedures.ways_out.diagnose` tries which one would be granted.
+    """Every condition that ``view`` shows, those that forbid a change first; empty if all is in order.
 
-    ``files`` are the database directories that were looked at, by node.
+    A finding whose way out is a plan has no advice yet: :func:`harness.procedures.ways_out.diagnose` adds it. ``files``
+    are the database directories that were looked at, by node.
     """
     found = [Finding(condition, check) for condition in CATALOGUE for check in condition.found(view, files)]
     told = [one.check for one in found if not any(other.explains(one.check) for other in found)]
@@ -22,8 +22,8 @@ def findings(view: ClusterView, files: Files | None = None) -> tuple[Check, ...]
 
 
 def forbidding(view: ClusterView, own: Iterable[str], files: Files | None = None) -> list[Finding]:
-    """The conditions that forbid a change of the hosts ``own`` and are not among a plan's own checks. What concerns
-    nobody else is what the change mends. ``files`` as for :func:`findings`."""
+    """The findings that forbid a change of the hosts ``own``, besides a plan's own checks. A finding that concerns only
+    these hosts is left out, because the change mends it. ``files`` as for :func:`findings`."""
     mended = frozenset(own)
     found = [Finding(one, check) for one in CATALOGUE if not one.general for check in one.found(view, files)]
     refused = (one for one in found if one.check.verdict == REFUSED)

@@ -24,7 +24,7 @@ class Condition:
 
     ``find`` gives a :data:`Seen` for each place where the condition is seen. ``explains`` are
     ids of more general findings that say the same of the same hosts and databases with less: they are left out where
-    this one is seen. ``general`` ones are among a plan's own checks (:mod:`harness.cluster.preflight`), which know what
+    this one is seen. ``general`` ones are among a plan's own checks (:mod:`.plan_checks`), which know what
     the plan is about.
     """
 
@@ -54,7 +54,7 @@ class Finding:
     check: Check
 
     def explains(self, other: Check) -> bool:
-        """Whether this says more than the general ``other`` of the same hosts and databases."""
+        """Whether this finding makes the more general check ``other`` needless: same hosts, same databases."""
         if other is self.check or other.id not in self.condition.explains:
             return False
         hosts, databases = self.check.hosts, self.check.databases

@@ -31,7 +31,8 @@ def wanted(view: ClusterView) -> tuple[str, ...]:
 
 
 def changes(view: ClusterView) -> Iterator[tuple[Step, frozenset[str]]]:
-    """What sets the lists right, each with the hosts that it is about; nothing if they are, or are not known."""
+    """The steps that set the lists right, each with the hosts that it is about; none if the lists are right or
+    unknown."""
     central, hosts, (key, value) = view.workload(CENTRAL), frozenset(wanted(view)), view.label
     if central is None or not hosts or not view.knows(Fact.NODE_IPS):
         return
@@ -85,8 +86,8 @@ def is_held(view: ClusterView) -> bool:
 
 
 def typed(view: ClusterView, about: Iterable[str], *, begun: bool = False) -> tuple[str, ...]:
-    """The commands that set all lists right, if one of them is wrong for one of the hosts ``about``; or at all, if that
-    names none. ``begun``: a run that is not over has set them, so a listed member only gets its pod or label back."""
+    """The commands that set all lists right; none if no list is wrong for one of the hosts ``about`` (empty: any host).
+    ``begun``: an unfinished run has set the lists, so a listed member only gets its pod or label back."""
     found = list(changes(view))
     if begun and not any(isinstance(step, StopCentral) for step, _ in found):
         podless = {host for host in view.node_ips if view.central_pod(view.name_at(host)) is None}

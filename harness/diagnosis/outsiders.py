@@ -143,13 +143,14 @@ def _strangers(view: ClusterView) -> tuple[Node, ...]:
 
 
 def find(view: ClusterView) -> tuple[tuple[Node, Pod], ...]:
-    """Each node of NODE_IPS that is outside and does not get in; none where the members of a database are not known."""
+    """The nodes of NODE_IPS whose servers are no members and have failed to join, with their pods. Empty if the members
+    of a database are not known."""
     return tuple((node, pod) for node, pod in _outside(view) if _tried(view, node, pod))
 
 
 def others(view: ClusterView) -> tuple[Node, ...]:
-    """The nodes whose servers answer, and the nodes whose pod is Ready though their servers were not asked: they are
-    members of something."""
+    """The nodes of :func:`find`, and other nodes outside whose pod is Ready though their servers were not asked: these
+    servers are members of some cluster."""
     asked = {node for database in DATABASES for node, _ in view.statuses(database)}
     return tuple(
         node for node, pod in _outside(view) if _tried(view, node, pod) or (pod.ready and node.name not in asked)
@@ -172,8 +173,8 @@ def _outside(view: ClusterView) -> tuple[tuple[Node, Pod], ...]:
 
 
 def _tried(view: ClusterView, node: Node, pod: Pod) -> bool:
-    """Whether its servers have had their chance: they were asked and have no cluster, nobody answers them, or
-    their pod starts anew."""
+    """Whether the node's servers have failed to join: they know no cluster, no member answers them, or their pod
+    restarts."""
     reports = [view.report(database, node.name) for database in DATABASES]
     told = [report.status for report in reports if report is not None and report.status is not None]
     if told:
@@ -182,9 +183,9 @@ def _tried(view: ClusterView, node: Node, pod: Pod) -> bool:
 
 
 def doubtful(view: ClusterView, files: Files) -> tuple[Database, ...]:
-    """Databases of which as many servers are outside as in the cluster that answers: that may be the wrong one, founded
-    by a server that had lost its disk, and nothing but their files tells. Where ``files`` were read, LAST-COPY
-    compares them; where there is none, no data can be lost."""
+    """Databases with at least as many servers outside as in the cluster that answers. That cluster may be a new one,
+    founded by a server that lost its disk, and only the files can tell. A node whose ``files`` were read does not
+    count: LAST-COPY compares them, and where there are none no data can be lost."""
     found = []
     for database in DATABASES:
         inside = set(health.member_hosts(view, database))

@@ -1,5 +1,5 @@
-"""Named checks before a procedure runs: each with a verdict and a reason, and a way out where only hands can do it. For
-the others :mod:`harness.procedures.ways_out` finds one."""
+"""Named checks before a procedure runs, each with a verdict and a reason. A check has advice if only a person can mend
+it; for the others :mod:`harness.procedures.ways_out` finds a plan."""
 
 from __future__ import annotations
 
@@ -53,7 +53,7 @@ def _disorder(name: str, seen: str, hosts: tuple[str, ...], database: str, todo:
 
 
 def _leader_todo(view: ClusterView, database: Database) -> str:
-    """What to do about a leader that finishes what it began."""
+    """What to do about a leader that is not ready for a change; "" without a leader."""
     pair = view.leader(database)
     if pair is None:
         return ""
@@ -89,8 +89,8 @@ SILENT_MS = 90_000
 
 
 def awaited(view: ClusterView, database: Database, host: str) -> str:
-    """What the member at ``host`` needs that is not caught up: time, or a way to the others; "" if it does not run. A
-    server that answers is never to be replaced."""
+    """Advice for the member at ``host``, which is not caught up: to wait, or to mend its connection; "" if it does not
+    run. A server that answers is never to be replaced."""
     own = (s for _, s in view.statuses(database) if not health.is_foreign(view, database, s))
     answer = next((status for status in own if host_of(status.address) == host), None)
     node = view.node_at(host)
@@ -238,7 +238,7 @@ START_TIME = 600.0
 
 
 def _is_fresh(view: ClusterView, node: Node) -> bool:
-    """Whether the pod on ``node`` is being replaced, or has not been Ready yet, and there is still hope."""
+    """Whether the pod on ``node`` is being replaced, or is young and has not been Ready yet."""
     pod = view.central_pod(node.name)
     waiting = [other for other in view.pods_of(CENTRAL) if other.active and other.node is None]
     if pod is None or pod.terminating:  # that of a dead node stays, and its replacement waits

@@ -1,17 +1,7 @@
 """Every condition, by what it is about. Their order here is that of the findings: the most dangerous first."""
 
 from harness.diagnosis.base import Condition
-from harness.diagnosis.conditions import (
-    between,
-    installation,
-    majority,
-    nodes,
-    of_plans,
-    outside,
-    ovs_release,
-    storage,
-    tls,
-)
+from harness.diagnosis.conditions import between, installation, majority, nodes, of_plans, outside, storage, tls
 
 CATALOGUE: tuple[Condition, ...] = (
     *(outside.last_copy, between.changed_since, majority.majority_lost, outside.second_cluster),
@@ -24,5 +14,5 @@ CATALOGUE: tuple[Condition, ...] = (
     *(outside.kicked_server, outside.starts_anew, of_plans.silent_member, nodes.not_in_node_ips),
     *(majority.no_connection, majority.no_northd, of_plans.HALFWAY, nodes.label, nodes.closed_node),
     *(of_plans.PODS, of_plans.rollout, between.partly_told, between.not_understood, of_plans.DRIFT),
-    *(storage.storage_not_asked, storage.stale_files, of_plans.release, ovs_release.ovs_release),
+    *(storage.storage_not_asked, storage.stale_files, of_plans.release, installation.ovs_release),
 )

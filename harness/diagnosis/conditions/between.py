@@ -1,4 +1,4 @@
-"""What is wrong with the texts about a cluster: their looks are old, or do not tell everything."""
+"""What is wrong with the texts about a cluster: they are out of date, not understood, or incomplete."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ MOST = 10
 
 @condition("changed-since")
 def changed_since(view: ClusterView, files: Files) -> Iterator[Check]:
-    """One finding for all that has to be looked at again."""
+    """One finding for all parts of the cluster that a command may have changed since they were looked at."""
     told = [one for one in view.remarks if one.outdated]
     if not told:
         return
@@ -47,7 +47,7 @@ def _quoted(one: Remark) -> str:
 
 @condition("not-understood", forbids=False)
 def not_understood(view: ClusterView, files: Files) -> Iterator[Check]:
-    """One finding for all lines."""
+    """One finding for all lines that may tell of a fault and were not understood."""
     told = [one for one in view.remarks if not one.outdated]
     if told:
         more = f", and {len(told) - 1} more" if len(told) > 1 else ""

@@ -32,7 +32,7 @@ def address_changed(view: ClusterView, files: Files) -> Iterator[Check]:
 
 @condition("node-object-gone", explains=("ALIVE", "HALFWAY", "DRIFT", "PODS"))
 def node_object_gone(view: ClusterView, files: Files) -> Iterator[Check]:
-    """A finding for each silent member at an address that no node has, and that no node can have taken its place."""
+    """A finding for each silent member whose address no node has, unless a node may have moved from there."""
     members, strangers = homeless(view)
     for member in members[len(strangers) :]:
         databases = " and ".join(member.databases)
@@ -107,7 +107,7 @@ def _labels(node: Node) -> tuple[str, ...]:
 
 @condition("not-in-node-ips", explains=("label", "PODS", "DRIFT", "HALFWAY"))
 def not_in_node_ips(view: ClusterView, files: Files) -> Iterator[Check]:
-    """A finding for each such pod on a node that is no member; of members other findings say more."""
+    """A finding for each pod that can't start because NODE_IPS lacks its node. Of members other findings say more."""
     if not view.knows(Fact.NODE_IPS) or not view.node_ips:
         return
     members = health.all_member_hosts(view)

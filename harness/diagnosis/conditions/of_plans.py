@@ -1,4 +1,4 @@
-"""What plans check themselves, too, by the same names."""
+"""Conditions that are also among a plan's own checks (:mod:`harness.diagnosis.plan_checks`), with the same ids."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ def refused(checks: Iterable[Check], name: str) -> list[Check]:
 
 
 def _open(checks: Iterable[Check]) -> Iterator[Check]:
-    """``checks`` for which the way out is still to be found."""
+    """The ``checks`` that are not ok, without their advice: the way out is searched for later."""
     return (replace(check, todo="", commands=()) for check in checks if check.verdict != preflight.OK)
 
 

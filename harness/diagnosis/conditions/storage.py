@@ -114,8 +114,8 @@ def disk_full(view: ClusterView, files: Files) -> Iterator[Check]:
 
 @condition("damaged-file", explains=("ALIVE", "PODS"))
 def damaged_file(view: ClusterView, files: Files) -> Iterator[Check]:
-    """A finding for each member whose container ends again and again, with one database that follows its leader and one
-    that has long been silent. One that only starts, or is cut off, looks alike for a while."""
+    """A finding for each member whose container ends again and again, while one of its databases follows the leader and
+    the other has long been silent. A member that is starting, or is cut off, looks alike for a while."""
     for database, other in (DATABASES, DATABASES[::-1]):
         well = {one.host for one in configured(view, other) if one.status is not None and one.status.has_leader}
         for server in configured(view, database) if view.leader(database) is not None else ():
