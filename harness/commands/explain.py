@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import difflib
-from collections.abc import Sequence
+from dataclasses import dataclass
+from functools import cache
 from importlib import resources
 from pathlib import Path
 
@@ -12,13 +13,37 @@ import click
 from harness.commands.help_text import SectionCommand
 from harness.commands.options import output_options
 from harness.commands.output import check_writable, write
-from harness.diagnosis.explanations import Explanation, explanations
 from harness.errors import BadInput
+from harness.procedures.plan import API_VERSION
 from harness.report import data
 from harness.report.folding import wrapped
 from harness.util.page_sections import page_sections
 
-WIDTH = 80
+
+@dataclass(frozen=True, slots=True)
+class Explanation:
+    """``title`` is what the finding is in a few words; ``cause`` how it comes about, ``look`` how to see it for
+    oneself, ``mend`` the way out, all in whole sentences; ``sources`` are public pages or source files. ``forbids``:
+    whether no plan is granted because of it."""
+
+    id: str
+    forbids: bool
+    title: str
+    cause: str
+    look: str
+    mend: str
+    sources: tuple[str, ...]
+
+
+@cache
+def explanations() -> tuple[Explanation, ...]:
+    """The sections of explanations.md, in its order: the most dangerous finding first, then the checks of plans."""
+    found = []
+    for name, told in page_sections("harness.diagnosis", "explanations.md").items():
+        (kind, title), (_, cause), (_, look), (_, mend), (_, links) = told.items()
+        sources = tuple(links.removeprefix("- ").split(" - "))
+        found.append(Explanation(name, kind == "Forbids changes", title, cause, look, mend, sources))
+    return tuple(found)
 
 
 def _short(name: str, title: str, mend: str = "", *sources: str) -> Explanation:
@@ -26,8 +51,8 @@ def _short(name: str, title: str, mend: str = "", *sources: str) -> Explanation:
 
 
 def further() -> list[Explanation]:
-    """What reports name besides: rules of lint, faults, ends and properties of runs, and what `check` and `verify` look
-    at. Loaded when an id is none of :func:`explanations`."""
+    """Explanations of the other ids in reports: rules of lint, faults, ends and properties of runs, and the checks of
+    `check` and `verify`. They are loaded only for an id that :func:`explanations` lacks."""
     from harness.invariants import CATALOGUE as PROPERTIES
     from harness.rehearsal.fault_catalogue import FAULTS
 
@@ -61,9 +86,17 @@ def explain(name: str | None, form: str | None, path: Path | None) -> None:
     else:
         found = list(explanations()) if name is None else [entry_of(name)]
     if form == "json":
-        write(data.dump(data.explanations(found)), path)
+        items = [
+            {"id": one.id, "title": one.title, "forbidsChanges": one.forbids}
+            | {"cause": one.cause, "look": one.look, "mend": one.mend, "sources": one.sources}
+            for one in found
+        ]
+        write(data.dump({"apiVersion": API_VERSION, "kind": "Conditions", "items": items}), path)
+    elif len(found) > 1:
+        width = max(len(entry.id) for entry in found)
+        write("\n".join(f"{entry.id.ljust(width)}  {entry.title}" for entry in found), path)
     else:
-        write("\n".join(contents(found) if len(found) > 1 else explanation(found[0])), path)
+        write("\n".join(explanation(found[0])), path)
 
 
 def entry_of(name: str) -> Explanation:
@@ -80,17 +113,11 @@ def entry_of(name: str) -> Explanation:
     raise BadInput(f"there is no condition {name!r}", todo=todo)
 
 
-def contents(entries: Sequence[Explanation]) -> list[str]:
-    """A line for each entry."""
-    width = max(len(entry.id) for entry in entries)
-    return [f"{entry.id.ljust(width)}  {entry.title}" for entry in entries]
-
-
 def explanation(entry: Explanation) -> list[str]:
     """One entry, in paragraphs."""
-    lines = [*wrapped(entry.title, f"{entry.id}: ", "  ", width=WIDTH)]
+    lines = wrapped(entry.title, f"{entry.id}: ", "  ")
     if entry.cause:
         lines.append("No plan is granted while it lasts, but for one that mends it." if entry.forbids else "A warning.")
     for title, words in (("how it comes", entry.cause), ("how to look", entry.look), ("how to mend", entry.mend)):
-        lines += ["", title, *wrapped(words, "  ", width=WIDTH)] if words else []
+        lines += ["", title, *wrapped(words, "  ")] if words else []
     return [*lines, *(["", "read more", *(f"  {source}" for source in entry.sources)] if entry.sources else [])]

@@ -9,7 +9,6 @@ from dataclasses import asdict
 from typing import Any
 
 from harness.cluster import ClusterView, DatabaseCopy
-from harness.diagnosis.explanations import Explanation
 from harness.procedures.plan import API_VERSION, Plan, StepForecast
 from harness.report.overview import DatabaseRow, NodeRow, StatusReport
 from harness.report.typed import typed_lines, undone
@@ -35,16 +34,6 @@ def status(found: StatusReport, source: str, assumptions: Sequence[str]) -> dict
         "findings": [check.as_dict() for check in found.findings],
         "assumptions": list(assumptions),
     }
-
-
-def explanations(entries: Sequence[Explanation]) -> dict[str, Any]:
-    """What ``ovnswap explain`` says."""
-    items = [
-        {"id": one.id, "title": one.title, "forbidsChanges": one.forbids}
-        | {"cause": one.cause, "look": one.look, "mend": one.mend, "sources": list(one.sources)}
-        for one in entries
-    ]
-    return {"apiVersion": API_VERSION, "kind": "Conditions", "items": items}
 
 
 def _camel(row: DatabaseRow | NodeRow | DatabaseCopy) -> dict[str, Any]:

@@ -8,9 +8,8 @@ import re
 import pytest
 from support_cli import complaint, ovnswap
 
-from harness.commands.explain import entry_of, explanation
+from harness.commands.explain import entry_of, explanation, explanations
 from harness.diagnosis import CATALOGUE
-from harness.diagnosis.explanations import explanations
 from harness.errors import BadInput
 from harness.rehearsal.fault_catalogue import FAULTS
 
