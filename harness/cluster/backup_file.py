@@ -1,6 +1,7 @@
-"""A copy of a database, as ``ovsdb-tool cluster-to-standalone`` writes it: whether it can be read to its end.
+"""A backup of one database, as ``ovsdb-tool cluster-to-standalone`` writes it: whether it can be read to its end, what
+is in it, and of which installation it is.
 
-Each record is a line ``OVSDB JSON LENGTH SHA1`` and so many bytes; the first one is the schema (ovsdb(5), Database
+Each record is a line ``OVSDB JSON LENGTH SHA1`` and LENGTH bytes; the first record is the schema (ovsdb(5), Database
 File Format).
 """
 
@@ -9,12 +10,17 @@ from __future__ import annotations
 import hashlib
 import json
 import re
-from collections.abc import Iterable
+import shutil
+import subprocess
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass, field
+from datetime import datetime
 from itertools import islice
 from pathlib import Path
 from typing import Any
 
 from harness.cluster import Database
+from harness.errors import BadInput
 from harness.util.shell import word
 
 _HEAD = re.compile(rb"OVSDB JSON (\d+) ([0-9a-f]{40})\n")
@@ -64,3 +70,101 @@ def restore(path: str, database: Database, directory: str) -> str:
     ovn-central pod runs: Kube-OVN's start script makes a cluster of a standalone file there, and discards it elsewhere
     (``start-db.sh``, ``create_cluster`` of ovs-lib)."""
     return f"cp {word(path)} {word(f'{directory}/{database.file}')}"
+
+
+# -- what ovsdb-tool finds in it ---------------------------------------------------------------------------------------
+
+TABLES = {
+    Database.NB: ("Logical_Switch", "Logical_Switch_Port", "Logical_Router", "ACL", "Address_Set", "Load_Balancer"),
+    Database.SB: ("Chassis", "Datapath_Binding", "Port_Binding", "Address_Set", "MAC_Binding"),
+}
+"""Tables whose rows are counted, for people."""
+
+IDENTITY = "mac_prefix"
+"""An option that ovn-northd draws once for an installation, and keeps in nb and in sb (ovn-nb(5), NB_Global)."""
+
+PACKED = {b"\x1f\x8b": "gunzip -k", b"\xfd7zXZ": "unxz -k", b"\x28\xb5\x2f\xfd": "unzstd"}
+"""How compressed files begin, and what unpacks them."""
+
+TOOL_TIME = 60.0
+"""Seconds that a tool may take."""
+
+
+@dataclass(frozen=True, slots=True)
+class BackupFile:
+    """``rows`` by table; ``identity`` is the installation's, "" if the file does not say; ``written`` is when;
+    ``schema`` is its version, which changes with OVN's releases; ``columns`` are the types of its ``TABLE.COLUMN``."""
+
+    path: Path
+    database: Database
+    rows: dict[str, int]
+    identity: str
+    written: datetime
+    digest: str
+    schema: str = ""
+    columns: Mapping[str, str] = field(default_factory=dict)
+
+    def words(self) -> str:
+        """What is in it, in one line."""
+        return ", ".join(f"{count} {table}" for table, count in self.rows.items())
+
+
+def read_backup(path: Path) -> BackupFile:
+    """Raises :class:`BadInput` for what no database can be restored from; nothing is changed."""
+    if shutil.which("ovsdb-tool") is None:
+        todo = "apt-get install openvswitch-common"
+        raise BadInput("ovsdb-tool is not installed here", why="it reads the backup", todo=todo)
+    try:
+        with path.open("rb") as file:  # which may be larger than the memory
+            digest = hashlib.file_digest(file, "sha256").hexdigest()
+            file.seek(0)
+            beginning = file.read(100)
+        written = datetime.fromtimestamp(path.stat().st_mtime).astimezone()
+    except OSError as error:
+        raise BadInput(f"{path}: {error.strerror or error}", todo="name a backup's file") from None
+    if unpack := next((tool for begin, tool in PACKED.items() if beginning.startswith(begin)), ""):
+        raise BadInput(f"{path} is compressed", todo=f"{unpack} {word(str(path))}, then name the file that it leaves")
+    if beginning.startswith(b"OVSDB CLUSTER"):
+        todo = f"ovsdb-tool cluster-to-standalone NEW_FILE {word(str(path))}, then name NEW_FILE"
+        raise BadInput(f"{path} is the file of a cluster's member, not a backup", todo=todo)
+    name = _tool(path, "db-name", str(path)).strip()
+    database = next((one for one in Database if one.schema == name), None)
+    if database is None:
+        raise BadInput(
+            f"{path} holds {name}", why="neither OVN_Northbound nor OVN_Southbound", todo="name another file"
+        )
+    _tool(path, "show-log", str(path))  # reads every record: a file that was cut short ends with an error
+    table = "NB_Global" if database is Database.NB else "SB_Global"
+    counted = [{"op": "select", "table": one, "where": [], "columns": ["_uuid"]} for one in TABLES[database]]
+    asked = [database.schema, {"op": "select", "table": table, "where": [], "columns": ["options"]}, *counted]
+    found = json.loads(_tool(path, "query", str(path), json.dumps(asked)))
+    if not found[0].get("rows"):
+        raise BadInput(f"{path} has no data", why=f"its table {table} is empty", todo="name another backup")
+    rows = {one: len(answer.get("rows", [])) for one, answer in zip(TABLES[database], found[1:], strict=False)}
+    version = _tool(path, "db-version", str(path)).strip()
+    identity = str(dict(found[0]["rows"][0]["options"][1]).get(IDENTITY, ""))
+    with path.open("rb") as file:
+        file.readline()
+        tables = json.loads(file.readline())["tables"]  # the first record is the schema (ovsdb(5))
+    columns = {
+        f"{one}.{column}": json.dumps(described, sort_keys=True)
+        for one, known in tables.items()
+        for column, described in known["columns"].items()
+    }
+    return BackupFile(path, database, rows, identity, written, digest, version, columns)
+
+
+def _tool(path: Path, *command: str) -> str:
+    try:
+        done = subprocess.run(["ovsdb-tool", *command], capture_output=True, text=True, timeout=TOOL_TIME, check=False)
+    except subprocess.TimeoutExpired:
+        seen = f"ovsdb-tool has not read {path} within {TOOL_TIME:g} s"
+        raise BadInput(seen, todo="try again where more memory and time is left, or name another backup") from None
+    if done.returncode != 0:
+        said = done.stderr.strip().splitlines()[-1:] or ["ovsdb-tool can't read it"]
+        if "memory exhausted" in said[0]:
+            raise BadInput(f"ovsdb-tool has too little memory here to read {path}", todo="read it on another machine")
+        raise BadInput(
+            f"{path} is no whole database: {said[0].removeprefix('ovsdb-tool: ')}", todo="name another backup"
+        )
+    return done.stdout

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import click
 
-from harness.cluster.backup_content import read_backup
+from harness.cluster.backup_file import read_backup
 from harness.cluster.spec import ClusterSpec
 from harness.commands.node_names import members, others
 from harness.commands.option_values import Options

@@ -6,7 +6,7 @@ from datetime import datetime
 from pathlib import Path
 
 from harness.cluster import ClusterView, Database
-from harness.cluster.backup_content import read_backup
+from harness.cluster.backup_file import read_backup
 from harness.cluster.preflight import Check
 from harness.diagnosis.plan_checks import raft
 from harness.diagnosis.servers import ago

@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import ClassVar
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Fact, NodeFiles, Pod, health
-from harness.cluster.backup_content import IDENTITY, BackupFile, read_backup
+from harness.cluster.backup_file import IDENTITY, BackupFile, read_backup
 from harness.cluster.database_copy import ID_DIGITS, LAST_COPY
 from harness.cluster.forecast import Forecast, Impact, Standing
 from harness.cluster.view import AGENTS

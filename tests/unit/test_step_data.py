@@ -11,7 +11,7 @@ from support_troubles import troubled
 
 from harness import steps
 from harness.cluster import CENTRAL, Database
-from harness.cluster.backup_content import BackupFile
+from harness.cluster.backup_file import BackupFile
 from harness.errors import OvnswapError
 from harness.executor import Reply
 from harness.steps import recover
