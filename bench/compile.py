@@ -22,7 +22,7 @@ HOT = {
     "fake_raft": "*",
     "fake_kube": "*",
     "harness": "tape",
-    "harness/cluster": "addresses client_reads health quorum raft_events rollout_order view",
+    "harness/cluster": "addresses client_reads health raft_events rollout_order view",
     "harness/executors": "cluster container_runtime door fake_kubernetes",
     "harness/executors/ovsdb": "container_runtime executor machine ovn_central",
     "harness/executors/sim": "*",

@@ -72,7 +72,7 @@ def with_backups(view: ClusterView, runs: Sequence[RunRecord]) -> ClusterView:
 
 
 def _on(view: ClusterView, node: Node, files: NodeFiles | None) -> list[DatabaseCopy]:
-    """The copies on ``node``. What nobody has read in a file, its server tells, or else its name."""
+    """The copies on ``node``. For a file that nobody has read, its server's status is used, or else the file's name."""
     names, found = (files.names, list(files.copies)) if files is not None else (None, [])
     for database in DATABASES:
         read = {copy.name for copy in found if copy.database is database}

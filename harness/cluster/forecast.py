@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 
 from harness.cluster import DATABASES, ClusterView, Database, health
-from harness.cluster.quorum import majority, margin
+from harness.cluster.health import majority, margin
 
 
 @dataclass(frozen=True, slots=True)

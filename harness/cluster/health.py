@@ -12,11 +12,22 @@ from itertools import combinations
 
 from harness.cluster import DATABASES, ClusterView, Database, MemberStatus, ServerEntry
 from harness.cluster.addresses import host_of
-from harness.cluster.quorum import majority
 
 LAG = 16
 """Entries that a voter may be behind its leader and still count as caught up: as many as a busy client has on their
 way."""
+
+
+def majority(members: int) -> int:
+    """The fewest servers that are more than half of ``members`` (Raft, section 5.1). Raises ValueError for none."""
+    if members < 1:
+        raise ValueError(f"a configuration of {members} servers has no majority")
+    return members // 2 + 1
+
+
+def margin(live: int, members: int) -> int:
+    """Live members minus majority: how many more may fail; negative when quorum is lost already."""
+    return live - majority(members)
 
 
 def teller(view: ClusterView, database: Database) -> tuple[str, MemberStatus] | None:
@@ -35,8 +46,8 @@ def is_foreign(view: ClusterView, database: Database, status: MemberStatus) -> b
 
 
 def is_left_alone(status: MemberStatus) -> bool:
-    """Whether a server takes itself for a member, and the others have not answered it for long. Where they do not list
-    it, it was kicked while it did not run, or has an old disk."""
+    """Whether a server takes itself for a member, and the others have not answered it for long. If they do not list it,
+    it was kicked while it did not run, or it has an old disk."""
     return "disconnected" in status.status and not status.has_leader
 
 
@@ -178,13 +189,13 @@ def unconnected(view: ClusterView, database: Database) -> list[tuple[MemberStatu
     """Pairs of followers that have no connection to each other, so that neither can be elected with the other's vote.
     Each server opens one to each other (ovsdb/raft.c); one of both is enough."""
     own = [s for _, s in view.statuses(database) if s.is_member and s.has_leader and not s.is_leader]
-    return [pair for pair in combinations(own, 2) if (links := _links(*pair)) and not any(links)]
-
-
-def _links(one: MemberStatus, other: MemberStatus) -> list[bool]:
-    """Whether each connection between both stands, as either of them says."""
-    told = [c.connected for c in one.connections if c.nickname == other.nickname]
-    return told + [c.connected for c in other.connections if c.nickname == one.nickname]
+    found = []
+    for one, other in combinations(own, 2):
+        links = [c.connected for c in one.connections if c.nickname == other.nickname]
+        links += [c.connected for c in other.connections if c.nickname == one.nickname]
+        if links and not any(links):
+            found.append((one, other))
+    return found
 
 
 def connection_problems(view: ClusterView, database: Database, ignore: Iterable[str] = ()) -> list[str]:

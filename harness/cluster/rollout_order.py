@@ -28,7 +28,7 @@ def has_deletion_cost(view: ClusterView) -> bool:
 
 
 def may_have_deletion_cost(view: ClusterView) -> bool:
-    """Whether it does, or may do: the annotation harms nowhere."""
+    """Whether this Kubernetes honours the annotation, or its release is unknown: the annotation harms nowhere."""
     return not view.knows(Fact.KUBERNETES) or view.versions.kubernetes >= COST_SINCE
 
 

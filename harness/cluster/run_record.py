@@ -72,12 +72,8 @@ class RunRecord:
         """Whether something may be left to do."""
         return self.state in (RUNNING, STOPPED)
 
-    def ended_as(self, state: str, at: str) -> RunRecord:
-        """The same run, over."""
-        return replace(self, state=state, ended=at)
-
     def as_dict(self) -> dict[str, Any]:
-        """Without what says nothing; :func:`from_dict` reads it back."""
+        """The fields that are not empty; :func:`from_dict` reads them back."""
         return {key: value for key, value in asdict(self).items() if value not in ("", (), 0, False)}
 
 
@@ -117,8 +113,8 @@ def unfinished(records: Iterable[RunRecord]) -> RunRecord | None:
 
 
 def put(records: Iterable[RunRecord], new: RunRecord) -> tuple[RunRecord, ...]:
-    """With ``new``, in the place of its earlier state. It takes over what earlier runs left of the same nodes, also
-    of nodes that a recovery calls gone."""
+    """``records`` with ``new`` as the last one, in place of its earlier state. Open runs on the same nodes become
+    ``continued``, also on nodes that a recovery calls gone."""
     kept = []
     nodes = {new.node, new.spare, *new.gone} - {""}
     for record in records:

@@ -17,7 +17,7 @@ from typing import NamedTuple
 
 from harness.cluster import DATABASES, MemberStatus, Node, Report, ServerEntry, health
 from harness.cluster.addresses import host_of
-from harness.cluster.quorum import majority
+from harness.cluster.health import majority
 from harness.errors import BadInput
 
 LOST = "its leader does not hear from it any more"
@@ -103,7 +103,8 @@ def _newer(before: Statement, after: Statement) -> Statement:
 
 
 def _favour(statement: Statement) -> tuple[bool, bool, int]:
-    """The more, the better a server looks. One that serves nobody says more by a status than by an error."""
+    """Sort key: the higher, the healthier the server looks. Of two answers of a server that serves nobody, a status
+    counts as worse than an error, as it says more."""
     status = statement.status
     serves = status is not None and status.is_member and status.has_leader
     heard = sum(answers_leader(status, entry) for entry in status.servers) if status is not None else 0
@@ -124,7 +125,7 @@ def _order(one: Statement, other: Statement) -> int:
 
 
 def _in_one_life(one: MemberStatus, other: MemberStatus) -> bool:
-    """Whether the terms of both can be compared."""
+    """Whether the terms of two statuses can be compared: same cluster, and neither server has lost its file."""
     same = one.cluster_id is not None and one.cluster_id == other.cluster_id
     return same and not _began_anew(one, [other]) and not _began_anew(other, [one])
 

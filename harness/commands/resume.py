@@ -57,7 +57,7 @@ def close(work: operate.Session, record: RunRecord) -> None:
     Raises :class:`StepFailed` if the databases are not in order all the same.
     """
     if record.run_id:
-        work.lock.note(record.ended_as(DONE, utc_now()))
+        work.lock.note(replace(record, state=DONE, ended=utc_now()))
     with suppress(WaitTimeout):
         work.executor.wait(lambda: not health.all_problems(work.executor.view()), operate.SETTLES_IN, "order")
     if wrong := health.all_problems(work.executor.view()):

@@ -10,7 +10,7 @@ from collections.abc import Iterable, Iterator
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Fact, health, placement
 from harness.cluster.addresses import split_list
-from harness.cluster.quorum import majority
+from harness.cluster.health import majority
 from harness.cluster.rollout_order import BRAKE
 from harness.steps import DeletePod, Label, ResumeRollout, Scale, SetEnv, Step, StopCentral, Unlabel
 

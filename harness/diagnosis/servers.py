@@ -6,7 +6,7 @@ from dataclasses import dataclass
 
 from harness.cluster import CENTRAL, ClusterView, Database, Fact, MemberStatus, Node, Pod, Report, ServerEntry, health
 from harness.cluster.addresses import host_of
-from harness.cluster.quorum import majority
+from harness.cluster.health import majority
 
 GONE_MS = 60_000
 """Milliseconds without a message after which a server counts as down: longer than an election and a restart."""

@@ -7,7 +7,7 @@ from collections.abc import Iterable
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, MemberStatus, ServerEntry, health, rollout_order
 from harness.cluster.addresses import host_of, split_list
 from harness.cluster.forecast import Standing
-from harness.cluster.quorum import majority
+from harness.cluster.health import majority
 from harness.cluster.rollout_order import BRAKE
 from harness.invariants.base import EndState, Grade, Property
 from harness.invariants.ghost_state import ServerHistory

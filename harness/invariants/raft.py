@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 
 from harness.cluster import DATABASES, ClusterView, Database, health
-from harness.cluster.quorum import majority
+from harness.cluster.health import majority
 from harness.invariants.base import EndState, Grade, Property
 from harness.invariants.ghost_state import ServerHistory
 from harness.invariants.mutations import Act, Ending

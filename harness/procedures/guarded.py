@@ -13,8 +13,8 @@ from importlib import import_module
 from harness import steps
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Fact, Node, Pod, health, managers, placement, preflight
 from harness.cluster.addresses import split_list
+from harness.cluster.health import margin
 from harness.cluster.preflight import Check
-from harness.cluster.quorum import margin
 from harness.diagnosis import lists, plan_checks
 from harness.diagnosis.base import Files
 from harness.errors import BadInput, NothingToDo

@@ -16,7 +16,7 @@ from enum import IntEnum
 from functools import lru_cache
 from typing import NamedTuple
 
-from harness.cluster.quorum import margin
+from harness.cluster.health import margin
 from harness.proof.explorer import Explorer
 
 RESTART, KICK, JOIN, COMMAND = 30, 2, 2, 1

@@ -25,8 +25,8 @@ from harness.cluster.database_copy import (
     places,
     was_replaced,
 )
+from harness.cluster.health import majority
 from harness.cluster.preflight import INTEGRITY_CHECK_RELEASES, OK, REFUSED, WARN, Check
-from harness.cluster.quorum import majority
 from harness.diagnosis.base import Files
 from harness.diagnosis.conditions import tls
 from harness.diagnosis.servers import ago

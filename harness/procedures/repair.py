@@ -13,8 +13,8 @@ from harness import diagnosis
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Fact, Node, health, placement
 from harness.cluster.addresses import split_list
 from harness.cluster.database_copy import Look, all_copies, look_around
+from harness.cluster.health import majority
 from harness.cluster.preflight import OK, REFUSED, WARN, Check
-from harness.cluster.quorum import majority
 from harness.diagnosis import plan_checks
 from harness.diagnosis.base import Files
 from harness.diagnosis.conditions import outside, tls

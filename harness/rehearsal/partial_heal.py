@@ -15,7 +15,7 @@ from itertools import combinations
 from harness.cluster import DATABASES, ClusterView, Database, health
 from harness.cluster.addresses import host_of, mentioned
 from harness.cluster.faults import LASTING, PROPERTIES, Fault, FaultKind
-from harness.cluster.quorum import majority
+from harness.cluster.health import majority
 
 CHOICE = "core: left broken"
 """The name of this choice on the tape: an index into :func:`spare_sets`; 0 heals everything."""

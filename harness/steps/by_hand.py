@@ -12,7 +12,7 @@ from typing import ClassVar, cast
 from harness.cluster import CENTRAL, ClusterView, Database, Fact, ServerEntry
 from harness.cluster.addresses import join_list
 from harness.cluster.forecast import Forecast, Impact
-from harness.cluster.quorum import majority
+from harness.cluster.health import majority
 from harness.errors import StepFailed
 from harness.executor import Capability, Executor, NodeCommands, Reply, WaitTimeout
 from harness.steps import lines

@@ -10,7 +10,7 @@ from typing import ClassVar
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, health
 from harness.cluster.addresses import host_of
-from harness.cluster.quorum import majority
+from harness.cluster.health import majority
 from harness.errors import Inconclusive
 from harness.executor import Executor, WaitTimeout
 from harness.steps import lines

@@ -17,7 +17,7 @@ from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Fact, Nod
 from harness.cluster.addresses import host_of, split_list
 from harness.cluster.database_copy import kept_back
 from harness.cluster.forecast import Forecast, Impact
-from harness.cluster.quorum import majority
+from harness.cluster.health import majority
 from harness.cluster.view import MemberStatus, ServerEntry
 from harness.errors import StepFailed
 from harness.executor import Executor, Reply, WaitTimeout

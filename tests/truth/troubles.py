@@ -11,7 +11,7 @@ from typing import Any
 from harness.cluster import CENTRAL, DATABASES, health
 from harness.cluster.addresses import join_list
 from harness.cluster.faults import Fault, FaultKind
-from harness.cluster.quorum import majority
+from harness.cluster.health import majority
 from harness.errors import OvnswapError
 from harness.executor import WaitTimeout
 from harness.procedures.wanted import Wanted, make

@@ -13,7 +13,7 @@ from functools import partial
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, health, rollout_order
 from harness.cluster.addresses import host_of
-from harness.cluster.quorum import majority
+from harness.cluster.health import majority
 from harness.procedures.plan import Plan
 from harness.report.typed import CommandLine, typed_steps
 from harness.steps import AwaitInOrder, Remove, RollNextPod, Step

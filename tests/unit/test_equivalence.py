@@ -11,7 +11,7 @@ import pytest
 from support_views import central_pod, healthy
 
 from harness.cluster import CENTRAL, ClusterView, Versions, rollout_order
-from harness.cluster.quorum import majority
+from harness.cluster.health import majority
 from harness.errors import OvnswapError
 from harness.gate.subject import ours
 from harness.mutation import clusters

@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from harness.cluster.quorum import majority, margin
+from harness.cluster.health import majority, margin
 
 sizes = st.integers(1, 1000)
 
