@@ -103,9 +103,8 @@ class Containers:
             self.note(f"{' '.join(words)} in a container")
             return None
         try:
-            code = await shell.call(words, streams)
+            return await shell.call(words, streams)
         except Unknown as unknown:
             self.note(str(unknown))
             streams.err(f"{unknown}\n".encode())
             return 2
-        return code

@@ -220,11 +220,8 @@ class Files:
 
     def whole(self, path: str) -> str:
         """The absolute path; /var/run is /run, as everywhere."""
-        found = posixpath.normpath(posixpath.join(self.here, path))
-        found = "/" + found.lstrip("/")
-        if found == "/var/run" or found.startswith("/var/run/"):
-            found = found.removeprefix("/var")
-        return found
+        found = "/" + posixpath.normpath(posixpath.join(self.here, path)).lstrip("/")
+        return found.removeprefix("/var") if f"{found}/".startswith("/var/run/") else found
 
     def place(self, path: str) -> tuple[Tree, str]:
         """The tree in which ``path`` is, and its path there."""
@@ -242,6 +239,9 @@ class Files:
     def is_folder(self, path: str) -> bool:
         tree, there = self.place(path)
         return tree.is_folder(there) or any(self.whole(m.inside) == self.whole(path) for m in self._mounts)
+
+    def has(self, path: str) -> bool:
+        return self.is_file(path) or self.is_folder(path)
 
     def names(self, path: str) -> list[str]:
         if not self.is_folder(path):
@@ -279,7 +279,7 @@ class Files:
 
     def remove(self, path: str) -> None:
         """With all that is below it; a mount itself stays, and is empty then."""
-        if not (self.is_file(path) or self.is_folder(path)):
+        if not self.has(path):
             raise NoFile(MISSING)
         if self.is_folder(path):
             for name in self.names(path):
@@ -292,12 +292,8 @@ class Files:
         """``mv``: the same file under another name, so a server that has it open goes on with it."""
         (old, before), (new, after) = self.place(source), self.place(self._into(source, target))
         if old is not new or not old.rename(before, after):
-            self._copy(source, target, moves=True)
+            self.copy(source, target, moves=True)
             self.remove(source)
-
-    def copy(self, source: str, target: str) -> None:
-        """``cp -r``."""
-        self._copy(source, target, moves=False)
 
     def _into(self, source: str, target: str) -> str:
         """Where ``source`` goes: into ``target`` if that is a directory."""
@@ -305,13 +301,14 @@ class Files:
             return target
         return posixpath.join(self.whole(target), posixpath.basename(self.whole(source)))
 
-    def _copy(self, source: str, target: str, *, moves: bool) -> None:
+    def copy(self, source: str, target: str, *, moves: bool = False) -> None:
+        """``cp -r``. A database that ``moves`` stays the one that its server has open."""
         target = self._into(source, target)
         if self.is_folder(source):
             names = self.names(source)
             self.make_folder(target)
             for name in names:
-                self._copy(posixpath.join(self.whole(source), name), posixpath.join(target, name), moves=moves)
+                self.copy(posixpath.join(self.whole(source), name), posixpath.join(target, name), moves=moves)
             return
         content = self.read(source)
         self.write(target, content.clone() if isinstance(content, Disk) and not moves else content)

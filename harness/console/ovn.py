@@ -7,17 +7,19 @@ import posixpath
 import re
 from collections.abc import Callable
 from contextlib import suppress
+from functools import partial
 
+from fake_kube.cluster import Cluster
 from fake_kube.objects import uid
 from fake_raft import Disk, Network, Process, StartRefused
 from fake_raft.status import CommandReply
 from harness.cluster import CENTRAL, DATABASES, Database
+from harness.cluster.addresses import split_list
 from harness.console.cluster import Sleep
 from harness.console.files import Content, Control, NoFile, as_bytes, as_disk, standalone, without_cluster
 from harness.console.shell import Call, Program, Unknown
 from harness.console.show_log import show_log
 from harness.console.tools import parted
-from harness.console.vswitch import RESET, vsctl
 from harness.executors.sim.executor import SimulatedExecutor
 from harness.executors.sim.machine import Machine
 
@@ -27,6 +29,9 @@ ANSWER_POLL = 0.1
 EXTERNAL_IDS = "external_ids "
 """Beginning of the rows that stand for this column of NB_Global and SB_Global."""
 
+RESET = ["-t", "ovn-controller", "sb-cluster-state-reset"]
+"""What ovn-controller is told after a recovery. Here it has kept nothing of sb that it could forget."""
+
 ALARM = 142
 """128 + SIGALRM: a program's own patience (``-T``) is over."""
 
@@ -34,20 +39,18 @@ ALARM = 142
 class Ovn:
     """The programs on one node. ``sleep`` lets cluster seconds pass."""
 
-    def __init__(
-        self, cluster: SimulatedExecutor, machine: Machine, sleep: Sleep, without: set[str] | None = None
-    ) -> None:
+    def __init__(self, cluster: SimulatedExecutor, machine: Machine, sleep: Sleep, without: set[str]) -> None:
         self._cluster = cluster
         self._machine = machine
         self._sleep = sleep
-        self._without = without if without is not None else set[str]()
+        self._without = without
         """Names of chassis that were deleted."""
 
     def programs(self) -> dict[str, Program]:
         return {
             **dict.fromkeys(("ovn-appctl", "ovs-appctl"), self._appctl),
             **dict.fromkeys(("ovn-nbctl", "ovn-sbctl"), self._ctl),
-            "ovs-vsctl": vsctl(self._cluster.kube, self._machine.name),
+            "ovs-vsctl": partial(vsctl, self._cluster.kube, self._machine.name),
             "ovsdb-client": self._client,
             "ovsdb-server": self._server,
             "ovsdb-tool": self._tool,
@@ -55,15 +58,11 @@ class Ovn:
 
     async def _server(self, call: Call) -> int:
         if call.words in (["--version"], ["-V"]):
-            call.say(f"ovsdb-server (Open vSwitch) {self._cluster.spec.versions.ovs}.0\n")
-            return 0
+            return call.lines([f"ovsdb-server (Open vSwitch) {self._cluster.spec.versions.ovs}.0"])
         options, paths = parted(call.words, valued="v")
         if not {"detach", "pidfile", "unixctl"} <= options.keys() or len(paths) != 1:
             raise Unknown("ovsdb-server: in this lab with --version, or --detach, --pidfile=, --unixctl= and a file")
-        try:
-            disk = self._disk(call, paths[0])
-        except NoFile as problem:
-            return call.fail(str(problem))
+        disk = self._disk(call, paths[0])
         if len(disk.configuration()) != 1:
             raise Unknown(f"ovsdb-server {paths[0]}: by hand only the server of a cluster of one runs in this lab")
         world = self._machine.world
@@ -156,13 +155,11 @@ class Ovn:
                 raise Unknown(f"ovn-appctl -t ovn-northd {' '.join(words)}: not in this lab")
             pods = (pod for pod in self._cluster.kube.pods_of(CENTRAL) if pod.node == self._machine.name)
             active = any(pod.labels.get("ovn-northd-leader") == "true" for pod in pods)
-            call.say(f"Status: {'active' if active else 'standby'}\n")
-            return 0
+            return call.lines([f"Status: {'active' if active else 'standby'}"])
         if call.words == RESET:
             return 0
         if not target and words == ["version"]:
-            call.say(f"ovs-vswitchd (Open vSwitch) {self._cluster.spec.versions.ovs}.0\n")
-            return 0
+            return call.lines([f"ovs-vswitchd (Open vSwitch) {self._cluster.spec.versions.ovs}.0"])
         files = call.shell.files
         control = files.read(target) if files.is_file(target) else None
         if re.match(r"(ovs-|ovn-|ovsdb-|$)", posixpath.basename(target)):
@@ -318,8 +315,7 @@ class Ovn:
             "db-cid": disk.cid,
             "db-local-address": disk.header.address,
         }
-        call.say(f"{told[verb]}\n")
-        return 0
+        return call.lines([told[verb]])
 
 
 _READ = ("db-name", "db-sid", "db-cid", "db-local-address", "db-is-clustered", "db-is-standalone", "show-log")
@@ -343,6 +339,19 @@ _ELSEWHERE = re.compile(
     r"|tlog-.*)"
 )
 """Commands that real servers have and simulated ones do not (``ovs-appctl list-commands``, 3.1.0)."""
+
+
+async def vsctl(kube: Cluster, node: str, call: Call) -> int:
+    """No vSwitch runs on a node of any lab, but people look where its ovn-controller finds sb."""
+    words = [word for word in call.words if not word.startswith("--")]
+    env = next((pod.env for pod in kube.pods.values() if (pod.app, pod.node) == ("ovs", node) and pod.running), {})
+    asked = " ".join(words).replace("external-ids", "external_ids").replace("open_vswitch", "Open_vSwitch")
+    remote = ",".join(f"tcp:[{ip}]:{Database.SB.client_port}" for ip in split_list(env.get("OVN_DB_IPS", "")))
+    if asked == "get Open_vSwitch . external_ids:ovn-remote":
+        return call.lines([f'"{remote}"'])
+    if words == ["show"]:
+        return call.lines([uid("ovs", node), "    Bridge br-int", "        fail_mode: secure"])
+    raise Unknown(f"ovs-vsctl {' '.join(words)}: not in this lab")
 
 
 def _content(call: Call, path: str) -> Content:

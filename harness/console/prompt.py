@@ -16,9 +16,8 @@ from fake_kube.answers import Refusal
 from harness.console.changes import Changes
 from harness.console.containers import SHELLS_OF_NODES, Containers, NotRunning
 from harness.console.files import Files, Mount, Tree
+from harness.console.kubectl import QuickKubectl, Unsure
 from harness.console.objects import Objects
-from harness.console.quick.kubectl import QuickKubectl
-from harness.console.quick.words import Unsure
 from harness.console.shell import Call, Input, Program, Shell, Unknown, Watcher
 from harness.console.times import Over, PlayedTimes
 from harness.console.tools import usual
@@ -196,12 +195,7 @@ class Prompt(Watcher):
         outer = call.shell
         shell = replace(shell, watcher=self, place=place, frames=outer.frames, loops=outer.loops, is_sub=True)
         shell.captured = outer.captured or outer.tested
-        asked = self.changes.note(f"exec in {name}: {' '.join(call.words)}", "kubectl exec")
-        try:
-            code = await self.containers.run(shell, call.words, call.streams)
-        finally:
-            if asked.number:
-                self.changes.after_change(asked)
+        code = await self.quick.run_in(name, shell, call.words, call.streams)
         return 126 if code is None else code
 
 

@@ -7,12 +7,13 @@ import re
 import subprocess
 import tempfile
 from collections.abc import Mapping
+from functools import partial
 from pathlib import Path
 
 from harness.console.cluster import Sleep
 from harness.console.files import RUN, USUAL, Content, NoFile, Tree, as_bytes
+from harness.console.ovn import RESET, vsctl
 from harness.console.shell import Call, Program, Unknown
-from harness.console.vswitch import RESET, vsctl
 from harness.executors.ovsdb.executor import OvsdbExecutor
 from harness.executors.ovsdb.machine import Host
 
@@ -105,18 +106,14 @@ class RealNodes:
 
     def programs(self, node: str, sleep: Sleep) -> dict[str, Program]:
         host = self._hosts[node]
-
-        async def run(call: Call) -> int:
-            return 0 if call.words == RESET else await _run(host, call)
-
-        async def serve(call: Call) -> int:
-            return await (_run if call.words in (["--version"], ["-V"]) else _serve)(host, call)
-
-        return {**dict.fromkeys(PROGRAMS, run), "ovsdb-server": serve, "ovs-vsctl": vsctl(self._cluster.kube, node)}
+        own = {"ovsdb-server": partial(_serve, host), "ovs-vsctl": partial(vsctl, self._cluster.kube, node)}
+        return {**dict.fromkeys(PROGRAMS, partial(_run, host)), **own}
 
 
 async def _serve(host: Host, call: Call) -> int:
     """Start a server as with ``--detach``, but as a child of ours, which ends with the lab at the latest."""
+    if call.words in (["--version"], ["-V"]):
+        return await _run(host, call)
     control = next((word[10:] for word in call.words if word.startswith("--unixctl=")), "")
     if not control or "--detach" not in call.words:
         raise Unknown("ovsdb-server: in this lab with --version, or --detach and --unixctl=")
@@ -158,6 +155,8 @@ def _start(host: Host, call: Call, typed: bytes = b"") -> tuple[subprocess.Popen
 
 async def _run(host: Host, call: Call) -> int:
     """Run a program to its end. What it says has the container's paths."""
+    if call.words == RESET:
+        return 0
     typed = await call.streams.read() if "restore" in call.words else b""  # nothing else reads it
     process, shown = _start(host, call, typed)
     try:

@@ -19,9 +19,8 @@ from fake_kube.answers import Refusal
 from fake_kube.objects import Object
 from fake_kube.resources import Resource
 from fake_kube.store import POLICIES, Change, Key, key_of
-from harness.console import schemas, tables
+from harness.console import jsonpath, schemas, tables
 from harness.console.objects import Objects
-from harness.console.quick import jsonpath
 
 APPLY, POINTERS = "application/apply-patch+yaml", "application/json-patch+json"
 TABLE, METADATA = "as=Table", "as=PartialObjectMetadata"
@@ -60,8 +59,13 @@ class Target(NamedTuple):
 
     resource: Resource
     namespace: str
-    name: str
-    part: str
+    name: str = ""
+    part: str = ""
+
+    @property
+    def path(self) -> str:
+        space = f"namespaces/{self.namespace}" * self.resource.namespaced
+        return "/".join(filter(None, (self.resource.root, space, self.resource.name, self.name, self.part)))
 
 
 def target(path: str, known: Collection[Resource] = resources.RESOURCES) -> Target:

@@ -66,7 +66,7 @@ def services(cluster: LabCluster, node: str) -> dict[str, Program]:
                 listed = {one: name for one, name in names.items() if options.get("name", "") in name}
                 lines = [*listed] if "q" in options else ["CONTAINER      STATE    NAME"]
                 lines += [] if "q" in options else [f"{one}  Running  {name}" for one, name in listed.items()]
-                call.say("".join(f"{line}\n" for line in lines))
+                call.lines(lines)
             for one in chosen if verb == "stop" or "f" in options else ():
                 container = cluster.machines.containers.get(here[one].name) if one in here else None
                 if container is not None and not container.over:

@@ -96,6 +96,11 @@ class Call:
     def say(self, text: str) -> None:
         self.streams.out(text.encode())
 
+    def lines(self, lines: Iterable[object]) -> int:
+        """Print them, as a program that ends well."""
+        self.say("".join(f"{line}\n" for line in lines))
+        return 0
+
     def fail(self, text: str, code: int = 1) -> int:
         """Complain as programs do."""
         if "in this lab" in text:

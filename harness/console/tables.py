@@ -12,7 +12,7 @@ from fake_kube import selectors
 from fake_kube.objects import Object
 from harness.cluster.kube_objects import moment
 from harness.cluster.kube_objects import reason as pod_reason
-from harness.console.quick import jsonpath
+from harness.console import jsonpath
 
 NONE = "<none>"
 ROLE = "node-role.kubernetes.io/"

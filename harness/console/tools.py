@@ -14,7 +14,7 @@ import posixpath
 import re
 import shlex
 import tarfile
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Mapping
 from copy import copy
 from dataclasses import replace
 from datetime import datetime
@@ -91,16 +91,12 @@ async def ls(call: Call) -> int:
 
 
 async def cat(call: Call) -> int:
-    _, paths = parted(call.words)
-    if not paths:
-        call.streams.out(await call.streams.read())
-        return 0
     code = 0
-    for path in paths:
+    for path in parted(call.words)[1] or ["-"]:
         try:
-            call.streams.out(as_bytes(call.shell.files.read(path)) if path != "-" else await call.streams.read())
+            call.streams.out(await _input(call, [path]))
         except NoFile as problem:
-            code = call.fail(f"{path}: {problem}")
+            code = call.fail(str(problem))
     return code
 
 
@@ -108,7 +104,7 @@ async def rm(call: Call) -> int:
     options, paths = parted(call.words)
     files, code = call.shell.files, 0
     for path in paths:
-        if not (files.is_file(path) or files.is_folder(path)):
+        if not files.has(path):
             code = code if "f" in options else call.fail(f"cannot remove '{path}': No such file or directory")
         elif files.is_folder(path) and not {"r", "R", "recursive"} & options.keys():
             code = call.fail(f"cannot remove '{path}': Is a directory")
@@ -119,28 +115,21 @@ async def rm(call: Call) -> int:
     return code
 
 
-async def _moved(call: Call, act: str) -> int:
+async def mv(call: Call) -> int:
+    """And cp."""
     options, paths = parted(call.words, valued="t")
     target = options["t"] if "t" in options else paths.pop() if len(paths) > 1 else ""
     if not target or not paths:
         return call.fail("missing file operand")
     if len(paths) > 1 and not call.shell.files.is_folder(target):
         return call.fail(f"target '{target}' is not a directory")
-    code = 0
+    code, act = 0, "move" if call.name == "mv" else "copy"
     for path in paths:
         try:
             getattr(call.shell.files, act)(path, target)
         except NoFile as problem:
             code = call.fail(f"cannot {act} '{path}' to '{target}': {problem}")
     return code
-
-
-async def mv(call: Call) -> int:
-    return await _moved(call, "move")
-
-
-async def cp(call: Call) -> int:
-    return await _moved(call, "copy")
 
 
 async def ln(call: Call) -> int:
@@ -176,7 +165,7 @@ async def stat(call: Call) -> int:
     if options != {"c": "%u:%g"}:
         raise Unknown(f"stat {' '.join(call.words)}: not in this lab")
     for path in paths:
-        if not (call.shell.files.is_file(path) or call.shell.files.is_folder(path)):
+        if not call.shell.files.has(path):
             return call.fail(f"cannot statx '{path}': No such file or directory")
         call.say("65534:65534\n")
     return 0
@@ -190,8 +179,7 @@ async def mktemp(call: Call) -> int:
         call.shell.files.make_folder(path)
     elif "u" not in options:
         call.shell.files.write(path, b"")
-    call.say(f"{path}\n")
-    return 0
+    return call.lines([path])
 
 
 async def find(call: Call) -> int:
@@ -216,8 +204,7 @@ async def find(call: Call) -> int:
     if act:
         at = act.index("{}") if "{}" in act else len(act)
         return await call.shell.call([*act[:at], *found, *act[at + 1 :]], call.streams) if found else 0
-    call.say("".join(f"{path}\n" for path in found))
-    return 0
+    return call.lines(found)
 
 
 def _below(call: Call, path: str, depth: int, given: Mapping[str, str]) -> list[str]:
@@ -264,10 +251,8 @@ async def tar(call: Call) -> int:
 
 async def _input(call: Call, paths: list[str]) -> bytes:
     """Of the files, or of whatever is piped in. Raises NoFile, with the file's name."""
-    if not paths:
-        return await call.streams.read()
     found = b""
-    for path in paths:
+    for path in paths or ["-"]:
         try:
             found += as_bytes(call.shell.files.read(path)) if path != "-" else await call.streams.read()
         except NoFile as problem:
@@ -302,7 +287,7 @@ async def grep(call: Call) -> int:
     said = [line for at, line in enumerate(lines) if at in near]
     if "o" in options:
         said = [one["kept"] for line in said for one in wanted.finditer(line) if one["kept"]]
-    _say(call, [] if "q" in options else [str(len(found))] if "c" in options else said)
+    call.lines([] if "q" in options else [str(len(found))] if "c" in options else said)
     return int(not found)
 
 
@@ -351,7 +336,7 @@ async def sed(call: Call) -> int:
     if "i" in options:
         call.shell.files.write(rest[0], "".join(f"{line}\n" for line in said).encode())
     else:
-        _say(call, said)
+        call.lines(said)
     return 0
 
 
@@ -408,13 +393,8 @@ async def jq(call: Call) -> int:
         return call.fail(f"error: {error}", 5)
     form: dict[str, Any] = {"separators": (",", ":")} if "c" in options else {"indent": 2}
     for one in values:
-        _say(call, [one if "r" in options and isinstance(one, str) else json.dumps(one, ensure_ascii=False, **form)])
+        call.lines([one if "r" in options and isinstance(one, str) else json.dumps(one, ensure_ascii=False, **form)])
     return 0 if "e" not in options else 4 if not values else int(values[-1] is None or values[-1] is False)
-
-
-def _say(call: Call, lines: Iterable[str]) -> int:
-    call.say("".join(f"{line}\n" for line in lines))
-    return 0
 
 
 async def cut(call: Call) -> int:
@@ -448,8 +428,7 @@ async def wc(call: Call) -> int:
     options, paths = parted(call.words)
     content = await _input(call, paths)
     numbers = {"l": content.count(b"\n"), "w": len(content.split()), "c": len(content)}
-    call.say(" ".join(str(numbers[one]) for one in numbers if one in options or not options) + "\n")
-    return 0
+    return call.lines([" ".join(str(numbers[one]) for one in numbers if one in options or not options)])
 
 
 async def sort(call: Call) -> int:
@@ -459,17 +438,17 @@ async def sort(call: Call) -> int:
         lines.sort(key=lambda line: re.sub(r"\d+", lambda digits: digits[0].zfill(20), line))
     lines.sort(key=number if "n" in options else lambda _: 0)
     lines = lines[::-1] if "r" in options else lines
-    return _say(call, dict.fromkeys(lines) if "u" in options else lines)
+    return call.lines(dict.fromkeys(lines) if "u" in options else lines)
 
 
 async def uniq(call: Call) -> int:
-    return _say(call, (line for line, _ in groupby(await _lines(call, parted(call.words, "", "")[1]))))
+    return call.lines((line for line, _ in groupby(await _lines(call, parted(call.words, "", "")[1]))))
 
 
 async def paste(call: Call) -> int:
     options, paths = parted(call.words, "d", "s")
     lines = await _lines(call, paths)
-    return _say(call, [options.get("d", "\t").join(lines)] if "s" in options else lines)
+    return call.lines([options.get("d", "\t").join(lines)] if "s" in options else lines)
 
 
 async def seq(call: Call) -> int:
@@ -477,7 +456,7 @@ async def seq(call: Call) -> int:
     first, step = [*more, 1, 1][:2]
     numbers = range(first, last + (1 if step > 0 else -1), step)
     call.shell.spend(8 * len(numbers))
-    return _say(call, map(str, numbers))
+    return call.lines(numbers)
 
 
 async def tee(call: Call) -> int:
@@ -506,12 +485,8 @@ async def tr(call: Call) -> int:
 
 async def checksum(call: Call) -> int:
     """sha256sum and md5sum."""
-    paths = parted(call.words)[1]
-    for path in paths or ["-"]:
-        try:
-            content = await _input(call, [path])
-        except NoFile as problem:
-            return call.fail(str(problem))
+    for path in parted(call.words)[1] or ["-"]:
+        content = await _input(call, [path])
         call.say(f"{hashlib.new(call.name.removesuffix('sum'), content).hexdigest()}  {path}\n")
     return 0
 
@@ -536,10 +511,7 @@ async def gunzip(call: Call) -> int:
     """``gunzip FILE.gz``."""
     files = call.shell.files
     for path in parted(call.words)[1]:
-        try:
-            content = as_bytes(files.read(path))
-        except NoFile as problem:
-            return call.fail(f"{path}: {problem}")
+        content = await _input(call, [path])
         if content[:2] != GZIPPED or not path.endswith(".gz"):
             return call.fail(f"{path}: not in gzip format")
         files.write(path.removesuffix(".gz"), gzip.decompress(content))
@@ -551,15 +523,10 @@ async def df(call: Call) -> int:
     """Half of each disk is free."""
     options, paths = parted(call.words, valued="B")
     if options.get("output") == "avail":
-        block = int(options.get("B", "1K").removesuffix("K"))
-        call.say(f"Avail\n{DISK // 2 // block}\n")
-        return 0
-    size, half, head = (
-        (f"{DISK >> 20}G", f"{DISK >> 21}G", "Size") if "h" in options else (DISK, DISK // 2, "1K-blocks")
-    )
-    call.say(f"Filesystem {head} Used Available Use% Mounted on\n")
-    call.say("".join(f"/dev/sda1 {size} {half} {half} 50% {path}\n" for path in paths or ["/"]))
-    return 0
+        return call.lines(["Avail", DISK // 2 // int(options.get("B", "1K").removesuffix("K"))])
+    size, half = (f"{DISK >> 20}G", f"{DISK >> 21}G") if "h" in options else (DISK, DISK // 2)
+    call.say(f"Filesystem {'Size' if 'h' in options else '1K-blocks'} Used Available Use% Mounted on\n")
+    return call.lines(f"/dev/sda1 {size} {half} {half} 50% {path}" for path in paths or ["/"])
 
 
 async def du(call: Call) -> int:
@@ -646,7 +613,7 @@ def _holds(call: Call, words: list[str]) -> bool:
     if len(words) < 2:
         return bool(words and words[0])
     if len(words) == 2:
-        there = files.is_file(words[1]) or files.is_folder(words[1])
+        there = files.has(words[1])
         known = {"-n": bool(words[1]), "-z": not words[1], "-d": files.is_folder(words[1]), "-e": there}
         known |= dict.fromkeys(("-r", "-w", "-x"), there) | dict.fromkeys(("-f", "-S"), files.is_file(words[1]))
         if words[0] == "-s":
@@ -700,7 +667,7 @@ async def command(call: Call) -> int:
     found = [name for name in names if name in call.shell.programs or name in call.shell.functions]
     if len(found) < len(names) and not call.shell.place and call.shell.frames[-1:] and call.shell.frames[-1].line:
         raise Unknown(f"whether {names[0]} is installed can't be told")
-    return _say(call, (f"/usr/bin/{name}" for name in found)) or int(len(found) < len(names))
+    return call.lines(f"/usr/bin/{name}" for name in found) or int(len(found) < len(names))
 
 
 async def cd(call: Call) -> int:
@@ -712,8 +679,7 @@ async def cd(call: Call) -> int:
 
 
 async def pwd(call: Call) -> int:
-    call.say(f"{call.shell.files.here}\n")
-    return 0
+    return call.lines([call.shell.files.here])
 
 
 async def xargs(call: Call) -> int:
@@ -744,7 +710,7 @@ async def sudo(call: Call) -> int:
     words = words[call.name == "flock" :]
     if not words:
         exported = (name for name in inner.variables if call.name == "env" and name not in inner.private)
-        return _say(call, (f"{name}={inner.variables[name]}" for name in exported))
+        return call.lines(f"{name}={inner.variables[name]}" for name in exported)
     return await inner.call(["sh", *words] if words[0] == "-c" else words, call.streams, functions=False)
 
 
@@ -764,8 +730,8 @@ async def basename(call: Call) -> int:
     """And dirname, realpath and readlink -f."""
     path, *end = parted(call.words)[1]
     if call.name == "basename":
-        return _say(call, [posixpath.basename(path.rstrip("/")).removesuffix("".join(end))])
-    return _say(call, [posixpath.dirname(path) or "." if call.name == "dirname" else call.shell.files.whole(path)])
+        return call.lines([posixpath.basename(path.rstrip("/")).removesuffix("".join(end))])
+    return call.lines([posixpath.dirname(path) or "." if call.name == "dirname" else call.shell.files.whole(path)])
 
 
 async def source(call: Call) -> int:
@@ -816,8 +782,7 @@ def usual(sleep: Sleep, host: str, date: Callable[[], str]) -> dict[str, Program
         return 0
 
     async def hostname(call: Call) -> int:
-        call.say(f"{host}\n")
-        return 0
+        return call.lines([host])
 
     async def now(call: Call) -> int:
         moment = datetime.fromisoformat(date().replace("Z", "+00:00"))
@@ -825,23 +790,22 @@ def usual(sleep: Sleep, host: str, date: Callable[[], str]) -> dict[str, Program
             raise Unknown(f"date {' '.join(call.words)}: not in this lab")
         form = next((word[1:] for word in call.words if word.startswith("+")), "%a %b %e %H:%M:%S UTC %Y")
         form = form.replace("%s", str(int(moment.timestamp()))).replace("%N", "000000000")
-        call.say(f"{moment.strftime(form)}\n")
-        return 0
+        return call.lines([moment.strftime(form)])
 
     async def whoami(call: Call) -> int:
-        call.say("0\n" if call.words == ["-u"] else "root\n")
-        return 0
+        return call.lines([0 if call.words == ["-u"] else "root"])
 
     own = {name.rstrip("_"): program for name, program in _NAMED.items()}
     return own | {"date": now, "hostname": hostname, "sleep": wait, "whoami": whoami, "id": whoami}
 
 
 _NAMED: Mapping[str, Program] = {
-    **{one.__name__: one for one in (ls, cat, rm, mv, cp, ln, mkdir, touch, stat, mktemp, find, tar, df, du, gunzip)},
+    **{one.__name__: one for one in (ls, cat, rm, ln, mkdir, touch, stat, mktemp, find, tar, df, du, gunzip)},
     **{one.__name__: one for one in (sed, awk, jq, cut, wc, sort, uniq, paste, seq, tee, tr, echo, printf, base64_)},
     **{one.__name__: one for one in (false, set_, exec_, cd, pwd, trap, shift, xargs)},
     **dict.fromkeys(("sh", "bash", "dash"), inner_shell),
     **dict.fromkeys(("grep", "egrep", "fgrep"), grep),
+    **dict.fromkeys(("mv", "cp"), mv),
     **dict.fromkeys(("head", "tail"), head),
     **dict.fromkeys(("read", "mapfile", "readarray"), read),
     **dict.fromkeys(("source", ".", "eval"), source),

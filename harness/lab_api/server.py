@@ -30,9 +30,8 @@ from harness.console.backends import times_of
 from harness.console.changes import Changes
 from harness.console.cluster import LabCluster
 from harness.console.containers import SHELLS_OF_NODES, Containers, NotRunning
+from harness.console.kubectl import Answer, QuickKubectl, Unsure
 from harness.console.objects import Objects
-from harness.console.quick.kubectl import Answer, QuickKubectl
-from harness.console.quick.words import Unsure
 from harness.console.requests import APPLY, Asked, Requests, Target, Wanted, decoded, target
 from harness.console.times import TICK, Times
 from harness.errors import OvnswapError

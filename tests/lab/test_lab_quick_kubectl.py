@@ -11,8 +11,7 @@ from kubectl_commands import GROUPS, NB, ONE, Line, N
 from support_lab import needs_kubectl
 
 from harness.cluster.spec import ClusterSpec
-from harness.console.quick.kubectl import Answer, QuickKubectl
-from harness.console.quick.words import Unsure
+from harness.console.kubectl import Answer, QuickKubectl, Unsure
 from harness.lab_api import sandbox, scripts
 
 WHY = sandbox.unavailable()

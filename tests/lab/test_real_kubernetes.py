@@ -24,8 +24,7 @@ from support_lab import SPEC, opened
 
 from fake_kube import resources
 from harness.cluster.spec import ClusterSpec
-from harness.console import schemas
-from harness.console.quick import jsonpath
+from harness.console import jsonpath, schemas
 
 KINDS = {"merge": "merge-patch+json", "strategic": "strategic-merge-patch+json", "pointers": "json-patch+json"}
 KINDS["apply"] = "apply-patch+yaml"

@@ -16,8 +16,8 @@ import yaml
 from support_kube_commands import Kubectl as Controllers
 
 from harness.console.changes import Changes
+from harness.console.kubectl import GAP, written
 from harness.console.prompt import Prompt, finish
-from harness.console.quick import printed
 from harness.console.shell import Endless, Streams, Unknown, nothing
 from harness.console.times import Over, PlayedTimes
 from harness.errors import StepFailed
@@ -153,9 +153,7 @@ class Desk(Prompt):
                 call.say(re.sub(r"""(?m)'([^'"\\]*)'$""", r'"\1"', text))  # Go quotes with "
             case ["get", kinds] if "," in kinds and form.startswith("json"):
                 lists = [await said("get", kind, "-o", "json", without=("output",)) for kind in kinds.split(",")]
-                call.say(
-                    printed.written(form, [one for text in lists for one in json.loads(text)["items"]], single=False)
-                )
+                call.say(written(form, [one for text in lists for one in json.loads(text)["items"]], single=False))
             case ["get", first, *others] if "/" in first and others and not form:
                 call.say(
                     "".join([await said("get", first), *[await said("get", one, "--no-headers") for one in others]])
@@ -164,7 +162,7 @@ class Desk(Prompt):
                 items = json.loads(await said(*names, "-o", "json", without=("output", "show-labels")))["items"]
                 labels = (",".join(map("=".join, sorted(one["metadata"]["labels"].items()))) for one in items)
                 rows = (await said(*names, without=("show-labels",))).splitlines()
-                width = max(map(len, rows)) + printed.GAP
+                width = max(map(len, rows)) + GAP
                 call.say("".join(f"{row:{width}}{last}\n" for row, last in zip(rows, ("LABELS", *labels), strict=True)))
             case _:
                 return await super()._kubectl(call)

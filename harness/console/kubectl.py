@@ -11,23 +11,30 @@ import json
 import math
 import re
 from collections.abc import Awaitable, Callable, Mapping, Sequence
+from dataclasses import dataclass
 from typing import Any, NamedTuple
 
 from fake_kube import resources
 from fake_kube.answers import Refusal
 from fake_kube.objects import Object
 from fake_kube.patches import MERGE, STRATEGIC
+from fake_kube.resources import Resource
 from fake_kube.store import key_of
 from harness.cluster import DATABASES
 from harness.cluster.kube_objects import rollout_status
+from harness.console import jsonpath
 from harness.console.changes import Changes
 from harness.console.containers import SHELLS_OF_NODES, Containers, NotRunning
 from harness.console.objects import Objects
-from harness.console.quick import printed
-from harness.console.quick.words import Unsure, Words, about, read
 from harness.console.requests import POINTERS, TABLE, Requests, Target, Wanted
-from harness.console.shell import Streams, nothing
+from harness.console.shell import Shell, Streams, nothing
+from harness.shell.kubectl import parts
 
+_VALUED = (
+    *("container", "field-selector", "for", "namespace", "output", "patch", "replicas", "selector", "timeout"),
+    *("type", "wait", "grace-period", "current-replicas", "force", "ignore-daemonsets"),
+)
+_PLAIN = ("all-namespaces", "no-headers", "overwrite", "force", "ignore-daemonsets", "delete-emptydir-data")
 PATCHES = {"json": POINTERS, "merge": MERGE, "strategic": STRATEGIC}
 _VALUE = re.compile(r"([A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?)?")
 _SECONDS = re.compile(r"(\d+)(s|m|h)")
@@ -35,6 +42,63 @@ _CONDITION = re.compile(r"delete|condition=(?P<name>\w+)(=(?P<value>\w+))?")
 _NONE = "No resources found\n"
 LONG = 86400.0
 """Cluster seconds after which nobody waits any more who has given no limit."""
+
+
+class Unsure(Exception):
+    """The real kubectl has to answer."""
+
+
+@dataclass(frozen=True, slots=True)
+class Words:
+    """``names`` are the words that are no options, and ``behind`` those behind ``--``."""
+
+    names: Sequence[str]
+    options: Mapping[str, str]
+    behind: Sequence[str] = ()
+
+    @property
+    def namespace(self) -> str:
+        return self.options.get("namespace", "default")
+
+    @property
+    def chosen(self) -> dict[str, str]:
+        """Its selectors, as parameters of a request."""
+        labels, fields = self.options.get("selector", ""), self.options.get("field-selector", "")
+        return {"labelSelector": labels, "fieldSelector": fields}
+
+    def only(self, *known: str) -> None:
+        """Raises :class:`Unsure` if there is any other option than ``known``, or ``--namespace``."""
+        if not {*self.options} <= {*known, "namespace"}:
+            raise Unsure
+
+
+def read(typed: Sequence[str]) -> Words:
+    """Raises :class:`Unsure`."""
+    names: list[str] = []
+    options: dict[str, str] = {}
+    given = iter(parts(typed))
+    for part in given:
+        if part == "--":
+            return Words(names, options, [str(word) for word in given])
+        if isinstance(part, str):
+            names.append(part)
+        elif part.name in (_VALUED if part.value else _PLAIN) and part.name not in options:
+            options[part.name] = part.value
+        else:
+            raise Unsure
+    return Words(names, options)
+
+
+def about(names: Sequence[str]) -> tuple[Resource, str, Sequence[str]]:
+    """``pod NAME MORE...`` or ``pod/NAME MORE...``: the kind, the name ("": none), and what follows. Raises
+    :class:`Unsure`."""
+    if not names:
+        raise Unsure
+    kind, slash, name = names[0].partition("/")
+    known = (one for one in resources.RESOURCES if kind in (one.name, one.kind.lower(), one.full_name, *one.short))
+    if (resource := next(known, None)) is None:
+        raise Unsure
+    return (resource, name, names[1:]) if slash else (resource, "".join(names[1:2]), names[2:])
 
 
 class Answer(NamedTuple):
@@ -92,14 +156,12 @@ class QuickKubectl:
     async def _get(self, words: Words) -> Answer:
         words.only("selector", "field-selector", "output", "all-namespaces", "no-headers")
         resource, name, more = about(words.names[1:])
-        everywhere, form = "all-namespaces" in words.options, words.options.get("output", "")
-        chosen = {"labelSelector": words.options.get("selector", "")}
-        chosen |= {"fieldSelector": words.options.get("field-selector", "")}
+        everywhere, form, chosen = "all-namespaces" in words.options, words.options.get("output", ""), words.chosen
         if more or (name and (everywhere or any(chosen.values()))) or self._requests.unknown_field(resource, chosen):
             raise Unsure
         self._begin(resource)
         namespace = "" if everywhere or not resource.namespaced else words.namespace
-        target = Target(resource, namespace, name, "")
+        target = Target(resource, namespace, name)
         if form in ("", "wide"):
             wanted, requests = _wanted(chosen, TABLE), self._requests
             table = requests.one(resource, self._one(target), wanted) if name else requests.listed(target, wanted)
@@ -107,15 +169,15 @@ class QuickKubectl:
                 where = f" in {namespace} namespace." if namespace else ""
                 return Answer(0, err=f"No resources found{where}\n".encode())
             heads, spaces = "no-headers" not in words.options, everywhere and resource.namespaced
-            return _said(printed.lines(table, wide=form == "wide", heads=heads, spaces=spaces))
+            return _said(lined_up(table, wide=form == "wide", heads=heads, spaces=spaces))
         items = [self._one(target)] if name else self._listed(target, chosen)
         if form == "name":
-            return _said("".join(f"{printed.full_name(resource, one['metadata']['name'])}\n" for one in items))
+            return _said("".join(f"{full_name(resource, one['metadata']['name'])}\n" for one in items))
         if self._alone and not items and re.match(r"jsonpath=\{\.items\[0", form):
             return Answer(1, err=b"error: array index out of bounds: index 0, length 0\n")
-        return _said(printed.written(form, items, single=bool(name)))
+        return _said(written(form, items, single=bool(name)))
 
-    def _begin(self, resource: resources.Resource, requests: int = 1) -> None:
+    def _begin(self, resource: Resource, requests: int = 1) -> None:
         """Let the time pass that so many requests take, and look at the objects as they are now."""
         for _ in range(requests):
             self._objects.times.begin_request()
@@ -132,17 +194,16 @@ class QuickKubectl:
         """The pod that ``kubectl exec NAME`` means: of a workload one that is ready. Raises Refusal."""
         self._begin(resources.PODS, 2)
         resource, name, _ = about([name if "/" in name else f"pod/{name}"])
-        found = self._one(Target(resource, namespace, name, ""))
+        found = self._one(Target(resource, namespace, name))
         if resource is resources.PODS:
             return found
         labels = ",".join(map("=".join, found["spec"]["selector"]["matchLabels"].items()))
-        pods = self._listed(Target(resources.PODS, namespace, "", ""), {"labelSelector": labels})
+        pods = self._listed(Target(resources.PODS, namespace), {"labelSelector": labels})
         pods.sort(key=lambda pod: not all(one["ready"] for one in pod["status"].get("containerStatuses") or ()))
-        return pods[0] if pods else self._one(Target(resources.PODS, namespace, name, ""))
+        return pods[0] if pods else self._one(Target(resources.PODS, namespace, name))
 
     def _listed(self, target: Target, chosen: Mapping[str, str]) -> list[Object]:
-        wanted = _wanted(chosen)
-        return [one for one in self._objects.listed(target.resource, target.namespace) if wanted.chosen(one)]
+        return [*filter(_wanted(chosen).chosen, self._objects.listed(target.resource, target.namespace))]
 
     # -- in containers ----------------------------------------------------------------------------------------------
 
@@ -156,23 +217,27 @@ class QuickKubectl:
             if words.namespace == SHELLS_OF_NODES:
                 shell = self._containers.on(name)
             else:
-                pod = self._one(Target(resources.PODS, words.namespace, name, ""))
+                pod = self._one(Target(resources.PODS, words.namespace, name))
                 shell = self._containers.inside(pod, words.options.get("container", ""))
         except (NotRunning, Refusal) as problem:
             self._doubt()
             return Answer(1, err=f"{problem}\n".encode())
         if words.behind[0].rpartition("/")[2] not in shell.programs:
             raise Unsure
-        asked = self._changes.note(f"exec in {name}: {' '.join(words.behind)}", "kubectl exec")
         out, err = bytearray(), bytearray()
-        try:
-            code = await self._containers.run(shell, [*words.behind], Streams(out.extend, err.extend, nothing)) or 0
-        finally:  # whoever typed it may have left
-            if asked.number:
-                self._changes.after_change(asked)
+        code = await self.run_in(name, shell, [*words.behind], Streams(out.extend, err.extend, nothing)) or 0
         if code:
             err += f"command terminated with exit code {code}\n".encode()
         return Answer(code, bytes(out), bytes(err))
+
+    async def run_in(self, name: str, shell: Shell, words: list[str], streams: Streams) -> int | None:
+        """Run a command in the ``shell`` of the pod or node ``name``, and note it. None: there is no such program."""
+        asked = self._changes.note(f"exec in {name}: {' '.join(words)}", "kubectl exec")
+        try:
+            return await self._containers.run(shell, words, streams)
+        finally:  # whoever typed it may have left
+            if asked.number:
+                self._changes.after_change(asked)
 
     async def _ko(self, words: Words) -> Answer:
         """``status``, ``dbstatus`` and ``kick`` as the lab's plugin ``kubectl-ko`` does them in the leader's pod."""
@@ -185,7 +250,7 @@ class QuickKubectl:
         own += [["ovsdb-server/get-db-storage-status"]] * verb.endswith("status")
         self._begin(resources.PODS)
         chosen = {"labelSelector": f"ovn-{short}-leader=true"}
-        pods = self._listed(Target(resources.PODS, self._cluster.spec.namespace, "", ""), chosen)
+        pods = self._listed(Target(resources.PODS, self._cluster.spec.namespace), chosen)
         self._doubt(not pods or not own)
         if not pods:
             return Answer(1, f"{short} leader not exists\n".encode())
@@ -201,19 +266,16 @@ class QuickKubectl:
     # -- changing ---------------------------------------------------------------------------------------------------
 
     def _changed(self, target: Target, verb: str, patch: Any, kind: str, done: str) -> Answer:
-        resource, name = target.resource, target.name
-        space = f"/namespaces/{target.namespace}" if resource.namespaced else ""
-        path = f"{resource.root}{space}/{resource.name}/{name}{'/' * bool(target.part)}{target.part}"
-        asked = self._changes.note(f"PATCH {path}", f"kubectl {verb}")
+        asked = self._changes.note(f"PATCH {target.path}", f"kubectl {verb}")
         wanted, text = _wanted({"fieldManager": f"kubectl-{verb.split(maxsplit=1)[0]}"}), json.dumps(patch).encode()
         try:
             self._requests.patch(target, kind, text, wanted)
         except Refusal as refusal:
             if refusal.code == 405:
-                self._containers.note(f"kubectl {verb}: PATCH {path}")
+                self._containers.note(f"kubectl {verb}: PATCH {target.path}")
             return Answer(1, err=f"{refusal}\n".encode())
         self._changes.after_change(asked)
-        return _said(f"{printed.full_name(resource, name)} {done}\n")
+        return _said(f"{full_name(target.resource, target.name)} {done}\n")
 
     def _target(self, words: Sequence[str], namespace: str, part: str = "") -> tuple[Target, Sequence[str]]:
         """The one object that is to be changed, and what follows it."""
@@ -265,9 +327,9 @@ class QuickKubectl:
         if "ignore-daemonsets" not in words.options:
             raise Unsure
         await self._cordon(Words(["cordon", *words.names[1:]], {}))
-        pods = self._listed(Target(resources.PODS, "", "", ""), {"fieldSelector": f"spec.nodeName={words.names[1]}"})
+        pods = self._listed(Target(resources.PODS, ""), {"fieldSelector": f"spec.nodeName={words.names[1]}"})
         own = (pod["metadata"] for pod in pods if "DaemonSet" not in str(pod["metadata"].get("ownerReferences")))
-        return await self._deleted([Target(resources.PODS, one["namespace"], one["name"], "") for one in own], words)
+        return await self._deleted([Target(resources.PODS, one["namespace"], one["name"]) for one in own], words)
 
     async def _scale(self, words: Words) -> Answer:
         words.only("replicas")
@@ -330,8 +392,7 @@ class QuickKubectl:
         if waits not in ("true", "false") or seconds is None:
             raise Unsure
         for target in targets:
-            path = f"/api/v1{target.namespace and f'/namespaces/{target.namespace}'}/{target.resource.name}"
-            asked = self._changes.note(f"DELETE {path}/{target.name}", f"kubectl {words.names[0]}")
+            asked = self._changes.note(f"DELETE {target.path}", f"kubectl {words.names[0]}")
             self._requests.delete(target, None, _wanted({}))
             self._changes.after_change(asked)
         for target in targets if waits == "true" else ():
@@ -344,16 +405,14 @@ class QuickKubectl:
     def _targets(self, words: Words) -> list[Target]:
         """``KIND NAME...``, ``KIND/NAME``, or ``KIND`` with a label; each of them is there."""
         resource, name, more = about(words.names[1:])
-        chosen = {"labelSelector": words.options.get("selector", "")}
-        chosen |= {"fieldSelector": words.options.get("field-selector", "")}
         names = [one.removeprefix(words.names[1].removesuffix(name)) for one in (name, *more)] if name else []
         names = names if "/" in words.names[1] else [name, *more][: len(names)]
-        if bool(names) is any(chosen.values()) or any("/" in one for one in names):
+        if bool(names) is any(words.chosen.values()) or any("/" in one for one in names):
             raise Unsure
         self._begin(resource, 2)
         namespace = words.namespace if resource.namespaced else ""
-        names = names or [one["metadata"]["name"] for one in self._listed(Target(resource, namespace, "", ""), chosen)]
-        targets = [Target(resource, namespace, one, "") for one in names]
+        names = names or [one["metadata"]["name"] for one in self._listed(Target(resource, namespace), words.chosen)]
+        targets = [Target(resource, namespace, one) for one in names]
         for target in targets:
             self._one(target)
         self._doubt(not targets or (more and "/" in words.names[1]))
@@ -372,10 +431,9 @@ class QuickKubectl:
                 return item is None and wanted["name"] is None
             known = item["status"].get("conditions") or []
             value = next((one["status"] for one in known if one["type"].lower() == wanted["name"].lower()), "")
-            seen = item["status"].get("observedGeneration", item["metadata"].get("generation"))
-            return bool(value.lower() == (wanted["value"] or "true").lower()) and seen == item["metadata"].get(
-                "generation"
-            )
+            generation = item["metadata"].get("generation")
+            is_seen = item["status"].get("observedGeneration", generation) == generation
+            return bool(is_seen and value.lower() == (wanted["value"] or "true").lower())
 
         said = list[str]()
         for target in self._targets(words):
@@ -383,7 +441,7 @@ class QuickKubectl:
                 name = f"{target.resource.name}/{target.name}"
                 error = f"error: timed out waiting for the condition on {name}\n"
                 return Answer(1, "".join(said).encode(), error.encode())
-            said.append(f"{printed.full_name(target.resource, target.name)} condition met\n")
+            said.append(f"{full_name(target.resource, target.name)} condition met\n")
         return _said("".join(said)) if said else Answer(int(bool(wanted["name"])), err=_NONE.encode())
 
     async def _rollout(self, words: Words) -> Answer:
@@ -456,3 +514,46 @@ def _wanted(query: Mapping[str, str], accept: str = "") -> Wanted:
         return Wanted.of(query, accept, "kubectl")
     except Refusal:
         raise Unsure from None
+
+
+# -- objects as ``kubectl get`` prints them (kubernetes/cli-runtime, pkg/printers) -------------------------------------
+
+WIDTH, GAP = 6, 3
+"""The least width of a column, and what is left free behind its longest cell."""
+
+
+def lined_up(table: Object, *, wide: bool, heads: bool, spaces: bool) -> str:
+    """A Table of the API server, lined up; ``spaces``: with a column of namespaces."""
+    columns = [number for number, one in enumerate(table["columnDefinitions"]) if wide or not one["priority"]]
+    rows = [[str(row["cells"][number]) for number in columns] for row in table["rows"]]
+    if not all(cell.isprintable() for row in rows for cell in row):
+        raise Unsure
+    if heads:
+        rows.insert(0, [table["columnDefinitions"][number]["name"].upper() for number in columns])
+    if spaces:
+        names = [row["object"]["metadata"].get("namespace", "") for row in table["rows"]]
+        rows = [[name, *row] for name, row in zip((["NAMESPACE"] if heads else []) + names, rows, strict=True)]
+    widths = [max(WIDTH, GAP + max(map(len, column))) for column in zip(*rows, strict=True)]
+    padded = ([*map(str.ljust, row[:-1], widths), row[-1]] for row in rows)
+    return "".join(f"{''.join(row)}\n" for row in padded)
+
+
+def full_name(resource: Resource, name: str) -> str:
+    """``deployment.apps/NAME``."""
+    return f"{resource.kind.lower()}{'.' * bool(resource.group)}{resource.group}/{name}"
+
+
+def written(form: str, items: Sequence[Object], *, single: bool) -> str:
+    """In one of the forms that programs read. Raises :class:`Unsure` for others."""
+    plain = [{**one, "metadata": {k: v for k, v in one["metadata"].items() if k != "managedFields"}} for one in items]
+    many = {"apiVersion": "v1", "items": plain, "kind": "List", "metadata": {"resourceVersion": ""}}
+    data = plain[0] if single else many
+    if form == "json":
+        text = json.dumps(data, indent=4, sort_keys=True, ensure_ascii=False)
+        return "".join(f"\\u{ord(sign):04x}" if sign in "<>&\u2028\u2029" else sign for sign in text) + "\n"
+    if form.startswith("jsonpath={"):
+        try:
+            return jsonpath.find(form.removeprefix("jsonpath="), data)
+        except (LookupError, TypeError, ValueError, AttributeError):
+            raise Unsure from None
+    raise Unsure

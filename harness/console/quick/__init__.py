@@ -1,1 +1,0 @@
-"""Answers the commands of kubectl that scripts type most, without starting kubectl."""
