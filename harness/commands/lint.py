@@ -18,7 +18,6 @@ from harness.commands.option_values import Options
 from harness.commands.options import files_argument, output_options, source_options
 from harness.commands.output import check_writable, say, write
 from harness.commands.runbooks import lab_for
-from harness.commands.snapshot import look, say_assumptions
 from harness.commands.source import ClusterSource
 from harness.commands.verbs import check_subject
 from harness.errors import BadInput, ExitCode, reading
@@ -200,6 +199,8 @@ def _bound(
         books = runbook.read(content, file, view, node or (one.node if own else ""), lab=True, verb=one.verb)
         bound.append((next(book for book in books if book.line == one.line), view))
     if not written:
+        from harness.commands.snapshot import look, say_assumptions  # the readers of pasted text take long to load
+
         say_assumptions(cluster := look(source))
         if verb is None:
             check_alone(content, file, cluster.view.label[0])

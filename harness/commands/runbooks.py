@@ -19,7 +19,6 @@ from harness.procedures import lookup
 from harness.procedures.wanted import Wanted
 from harness.rehearsal.case import Case
 from harness.rehearsal.lab_setup import opened
-from harness.search.rehearse import check_targets
 
 
 @dataclass(frozen=True, slots=True)
@@ -69,6 +68,8 @@ def bound(book: Book, spec: ClusterSpec) -> Wanted:
         view = lab.view()
     saved = runbook.saved(book.content, book.name)
     if saved is not None:
+        from harness.search.rehearse import check_targets  # lint uses this file, and needs no rehearsal
+
         plan = saved[0]
         if book.verb not in ("", plan.verb):
             raise _lacks(book)

@@ -76,10 +76,10 @@ class Events:
         pod = "Pod", first.removesuffix(":")
         match event.kind:
             case "Created":
-                known = self._cluster.pods.get(first)
-                kind, owner = (
-                    ("ReplicaSet", first.rpartition("-")[0]) if known is None else (known.owner_kind, known.owner)
-                )
+                owner = first.rpartition("-")[0]  # of a pod that is gone
+                kind = "DaemonSet" if owner in self._cluster.daemonsets else "ReplicaSet"
+                if (known := self._cluster.pods.get(first)) is not None:
+                    kind, owner = known.owner_kind, known.owner
                 if not owner:
                     return None
                 return Told((kind, owner), "SuccessfulCreate", f"Created pod: {first}", f"{kind.lower()}-controller")

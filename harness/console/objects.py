@@ -23,6 +23,8 @@ _TIMES = (
     *("creationTimestamp", "deletionTimestamp", "finishedAt", "firstTimestamp", "lastHeartbeatTime", "lastTimestamp"),
     *("completionTime", "lastTransitionTime", "lastUpdateTime", "startTime", "startedAt", "time"),
 )
+_WITH_HISTORY = (resources.REPLICASETS, resources.REVISIONS)
+"""These keep earlier templates of workloads, so they are made after each change, whether anybody looks or not."""
 _MICROSECONDS = len("2026-01-01T00:00:00.000000Z")
 """So long are times of the cluster's clock. Clients write others into these fields."""
 
@@ -72,7 +74,7 @@ class Objects:
         self._stay = [key_of(item) for item in self._store.list(resources.NAMESPACES.kind)]
         """What a lab can't be without."""
         times.passed.append(lambda: self.refresh(self.watched) if self.watched else None)
-        self.refresh()
+        self.refresh(_WITH_HISTORY)
 
     @property
     def version(self) -> int:
@@ -93,7 +95,7 @@ class Objects:
     def refresh(self, only: Collection[Resource] = ()) -> None:
         """See what has changed since the last look, be it ``only`` in objects of these kinds."""
         for resource, make in self._made.items():
-            if only and resource not in only:
+            if only and all(one.kind != resource.kind for one in only):
                 continue
             # Only what looks otherwise than at the last look is put there: clients may have such objects, too.
             known, made = self._kept[resource], {key_of(item): item for item in make()}
@@ -213,8 +215,8 @@ class Objects:
         return self._changed(delete(namespace, name, **how), dry=True)
 
     def _changed(self, item: Object, *, dry: bool = False, **_how: Any) -> Object:
-        self.refresh()
         if not dry and "ownerReferences" in item["metadata"] and item["kind"] != "Pod":
+            self.refresh()  # its owners
             self._store.collect(item)
-            self.refresh()
+        self.refresh([*_WITH_HISTORY, *self.watched])
         return self.shown(item)

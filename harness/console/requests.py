@@ -12,7 +12,6 @@ from typing import Any, NamedTuple
 
 import jsonpatch
 import jsonpointer
-import yaml
 
 from fake_kube import answers, ownership, patches, resources, selectors
 from fake_kube.answers import Refusal
@@ -101,6 +100,8 @@ def decoded(text: bytes) -> Any:
     try:
         return json.loads(text)
     except ValueError:
+        import yaml  # takes long to load, and few clients send it
+
         try:
             return json.loads(json.dumps(yaml.safe_load(text), default=lambda time: time.isoformat()))
         except (yaml.YAMLError, AttributeError, TypeError) as error:
@@ -388,18 +389,16 @@ class Requests:
         if at == 0 or first:
             at = self._objects.version
             for item in self._objects.listed(about.resource, about.namespace):
-                if self._meant(about, wanted, item):
+                if _covers(about, key_of(item)) and wanted.chosen(item):
                     seen.add(key_of(item))
                     yield self._event("ADDED", about, item, wanted)
             if first:
                 meta = {"resourceVersion": str(at), "annotations": {BOOKMARK: "true"}}
-                yield {
-                    "type": "BOOKMARK",
-                    "object": {"kind": about.resource.kind, "apiVersion": about.resource.api, "metadata": meta},
-                }
+                mark = {"kind": about.resource.kind, "apiVersion": about.resource.api, "metadata": meta}
+                yield {"type": "BOOKMARK", "object": mark}
         else:
             there = self._objects.at(about.resource, at).items()
-            seen = {key for key, item in there if _covers(about, key) and self._meant(about, wanted, item)}
+            seen = {key for key, item in there if _covers(about, key) and wanted.chosen(item)}
         ends = asyncio.get_running_loop().time() + float(wanted.query.get("timeoutSeconds") or WATCH_LASTS)
         while (left := ends - asyncio.get_running_loop().time()) > 0:
             while not self._objects.silent and (new := self._objects.since(at)):  # more may come while these are sent
@@ -413,15 +412,12 @@ class Requests:
             except TimeoutError:
                 return
 
-    def _meant(self, about: Target, wanted: Wanted, item: Object) -> bool:
-        return about.name in ("", item["metadata"]["name"]) and wanted.chosen(item)
-
     def _seen(self, change: Change, about: Target, wanted: Wanted, seen: set[Key]) -> Object | None:
         """A change as whoever chooses objects sees it: what is not chosen any more is gone."""
         key = key_of(change.item)
         if not _covers(about, key):
             return None
-        if change.kind != "DELETED" and self._meant(about, wanted, change.item):
+        if change.kind != "DELETED" and wanted.chosen(change.item):
             kind = "MODIFIED" if key in seen else "ADDED"
             seen.add(key)
             return self._event(kind, about, change.item, wanted)
@@ -435,8 +431,8 @@ class Requests:
 
 
 def _covers(about: Target, key: Key) -> bool:
-    kind, namespace, _ = key
-    return kind == about.resource.kind and about.namespace in ("", namespace)
+    kind, namespace, name = key
+    return kind == about.resource.kind and about.namespace in ("", namespace) and about.name in ("", name)
 
 
 def _part(body: Object, name: str) -> Object:

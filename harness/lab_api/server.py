@@ -15,7 +15,7 @@ from collections.abc import Awaitable, Callable, Coroutine
 from contextlib import closing, suppress
 from dataclasses import replace
 from email.utils import formatdate
-from functools import partial
+from functools import cached_property, partial
 from pathlib import Path
 from typing import Any, TypeVar
 
@@ -29,7 +29,7 @@ from harness.console import schemas
 from harness.console.backends import times_of
 from harness.console.changes import Changes
 from harness.console.cluster import LabCluster
-from harness.console.containers import SHELLS_OF_NODES, Containers, NotRunning
+from harness.console.containers import SHELLS_OF_NODES, Called, Containers, NotRunning
 from harness.console.kubectl import Answer, QuickKubectl, Unsure
 from harness.console.objects import Objects
 from harness.console.requests import APPLY, Asked, Requests, Target, Wanted, decoded, target
@@ -73,11 +73,7 @@ class ApiServer(Changes):
         with cluster.guard():
             self.objects = Objects(cluster, self.times, self._authority.cert_pem.bytes().decode())
             """All that it has; only to be looked at between two requests."""
-        self._containers = Containers(cluster, self.times, lambda: self.call)
-        self.unknown = self._containers.unknown
-        """What somebody asked for and this lab does not have."""
         self._requests = Requests(self.objects)
-        self._kubectl = QuickKubectl(self, self.objects, self._containers)
         self._secure = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
         self._authority.issue_cert(HOST, "localhost").configure_cert(self._secure)
         self._runner: web.AppRunner | None = None
@@ -88,6 +84,19 @@ class ApiServer(Changes):
         self._thread = threading.Thread(target=self._run, name="lab", daemon=True)
         self._thread.start()
         self._ready.wait()
+
+    @cached_property
+    def _containers(self) -> Containers:
+        return Containers(self.cluster, self.times, lambda: self.call)
+
+    @cached_property
+    def _kubectl(self) -> QuickKubectl:
+        return QuickKubectl(self, self.objects, self._containers)
+
+    @property
+    def unknown(self) -> dict[str, dict[Called, float]]:
+        """What somebody asked for and this lab does not have."""
+        return self._containers.unknown
 
     @property
     def url(self) -> str:

@@ -76,8 +76,6 @@ class Runbook:
     """Lines that are not understood, or that fail when they are typed."""
     exported: Plan | None = None
     """The plan that ``ovnswap plan -o md`` wrote here, if it was that."""
-    own: bool = False
-    """Whether it is written for exactly this cluster, by its addresses, so that it can't be used for another one."""
     wrong_for_bash: tuple[int, str] | None = None
     """(line, in words) of what makes bash misread a script as it is saved."""
     untried: tuple[Untried, ...] = ()
@@ -285,10 +283,15 @@ def _survey(text: str, name: str, verb: str) -> tuple[list[Found], list[WrittenF
         usual, example = clusters.installation(commands), Example.of(commands, _plain(text, name), name)
         procedures = enumerate(sections(found, usual.label[0], verb))
         homes = [clusters.cluster(section, example, usual, text, first=not number) for number, section in procedures]
-        if not (looks and homes) or (homes[0].spec, homes[0].node) == (spec, node):
+        if not (looks and homes) or (_named(homes[0].spec), homes[0].node) == (_named(spec), node):
             break
         spec, node = homes[0].spec, homes[0].node
     return found, homes, looks
+
+
+def _named(spec: ClusterSpec) -> ClusterSpec:
+    """The same cluster with its nodes written out."""
+    return replace(spec, nodes=tuple(zip(spec.node_names(), spec.addresses(), strict=True)))
 
 
 def _plain(text: str, name: str) -> str:
@@ -380,20 +383,8 @@ def _book(
     steps, unbound, untried = bind(section, binding)
     written = tuple(Written(step, call.line, call.text) for step, call in steps)
     wrong = sorted(dict.fromkeys((*section.unclear, *unbound)), key=lambda one: one.line)  # a loop has each twice
-    theirs = told.members
-    literal = bool(theirs) and not told.nodes and all(view.node_at(address) is not None for address in theirs)
-    literal = literal and (named is None or address in ("", named.address))
-    return Runbook(
-        name,
-        section.verb,
-        section.line,
-        about,
-        written,
-        tuple(wrong),
-        own=literal,
-        untried=tuple(dict.fromkeys(untried)),
-        newcomer=newcomer,
-    )
+    stops = tuple(dict.fromkeys(untried))
+    return Runbook(name, section.verb, section.line, about, written, tuple(wrong), untried=stops, newcomer=newcomer)
 
 
 def _about(name: str, section: Section, own: str, view: ClusterView, *, lab: bool) -> Node:

@@ -7,6 +7,8 @@ from __future__ import annotations
 
 import re
 from dataclasses import dataclass
+from itertools import takewhile
+from operator import eq
 
 from harness.cluster import DATABASES
 from harness.runbook.source_file import Heading
@@ -145,9 +147,8 @@ LOOKS = ("list", "status")
 """Verbs that only show something."""
 _LONGEST_MENTION = 16
 """Words of a command in a sentence."""
-_CHANGES = tuple(
-    re.compile(rf"{form.pattern}(?=[.,;:)!?。，；：）]*(?:\s|$))") for form in FORMS if form.verb not in LOOKS
-)
+_ENDS = r"(?=[.,;:)!?。，；：）]*(?:\s|$))"
+"""What follows a command in a sentence."""
 _NAMES = ("node", "id", "pod", "dir")
 """Parts of a command that name something."""
 _GENERIC = re.compile(r"pod|name|central|^<\w\w?>$", re.IGNORECASE)
@@ -235,9 +236,8 @@ def spoken(text: str) -> str:
     """
     words = text.split()[:_LONGEST_MENTION]
     said = " ".join(plain(bare(words)))
-    for form in _CHANGES:
-        found = form.match(said)
-        if found:
+    for form in FORMS:
+        if form.verb not in LOOKS and (found := re.match(form.pattern + _ENDS, said)):
             real = all(
                 re.search(r"[\d<$./-]", value or "") for name, value in found.groupdict().items() if name in _NAMES
             )
@@ -253,15 +253,8 @@ def _expected(words: list[str]) -> str:
         return "the nodes by their names: whom a selector means can't be told"
 
     def shared(form: Form) -> int:
-        example = plain(form.example.split())
-        count = 0
-        for mine, theirs in zip(words, example, strict=False):
-            if mine != theirs:
-                break
-            count += 1
-        return count
+        return sum(takewhile(bool, map(eq, words, plain(form.example.split()))))
 
     best = max(FORMS, key=shared)
-    return (
-        f"something like: {best.example}" if shared(best) > (words[0] == "kubectl") else "a command of docs/runbooks.md"
-    )
+    is_near = shared(best) > (words[0] == "kubectl")
+    return f"something like: {best.example}" if is_near else "a command of docs/runbooks.md"

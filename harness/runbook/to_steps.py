@@ -9,7 +9,7 @@ from dataclasses import replace
 from harness import steps as made
 from harness.cluster import CENTRAL, Database
 from harness.cluster.addresses import host_of, is_ip, split_list
-from harness.console.prompt import INSIDE
+from harness.cluster.deployed import DATABASES_AT
 from harness.runbook.binding import SERVER, Binding, Unbound, is_placeholder
 from harness.runbook.commands import GOOD, UNPLACED, UNTRIED, Call, Unclear, Untried
 from harness.runbook.machines import EVERY
@@ -126,7 +126,7 @@ class _Reader:
     def _remove(self, call: Call) -> Step:
         """Raises :class:`Unplaced`."""
         directory, file = self._binding.view.directory, call["file"]
-        known = ("", INSIDE if call["pod"] else directory) if file else (directory, f"{directory}/")
+        known = ("", DATABASES_AT if call["pod"] else directory) if file else (directory, f"{directory}/")
         if call["dir"] not in known and not is_placeholder(call["dir"]):
             raise Unbound(f"{'a file in ' * bool(file)}the database directory, {directory}")
         if not (call["pod"] or call["node"]):

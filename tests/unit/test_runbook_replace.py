@@ -6,7 +6,7 @@ import pytest
 from support_cli import ROOT, ovnswap
 
 from harness import runbook
-from harness.runbook.told_nodes import ToldNodes
+from harness.runbook.clusters import ToldNodes
 
 PAGES = ROOT / "tests" / "runbooks" / "operators"
 REPLACE = (PAGES / "replace.zh.md").read_text(encoding="utf-8")
