@@ -7,8 +7,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 
 from harness.cluster.recording import Kind
-from harness.commands.output import say
-from harness.commands.terminal import latest
+from harness.commands.output import latest, say
 from harness.runner.recorder import Recorder
 from harness.util.shell import clean
 

@@ -21,8 +21,7 @@ from click.core import ParameterSource
 from harness.commands.help_text import SectionGroup
 from harness.commands.interrupts import handled
 from harness.commands.options import lab_options
-from harness.commands.output import check_writable, say, write
-from harness.commands.terminal import may_redraw, progress_console
+from harness.commands.output import check_writable, may_redraw, progress_console, say, write
 from harness.commands.textfiles import TextFiles
 from harness.errors import BadInput, ExitCode
 from harness.executor import LabExecutor

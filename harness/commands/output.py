@@ -6,7 +6,7 @@ import contextlib
 import json
 import os
 import sys
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -19,7 +19,7 @@ from harness.report.folding import within_width
 from harness.util.terminal_text import printable
 
 if TYPE_CHECKING:
-    from rich.console import RenderableType
+    from rich.console import Console
 
 NO_READER = 141
 """Exit code when the reader of the output went away: what a shell says of a program that SIGPIPE ended."""
@@ -47,18 +47,16 @@ def say(line: str) -> None:
             click.echo("\n".join(within_width(text)) if os.isatty(2) else text, file=sys.stderr)
 
 
-def show(draw: Callable[[], RenderableType], plain: str, path: Path | None) -> None:
-    """Print ``draw()`` on a terminal, ``plain`` into pipes and files."""
-    # rich loads slowly. Its variables can make a pipe count as a terminal.
-    if path is None and (os.isatty(1) or {"FORCE_COLOR", "TTY_COMPATIBLE"}.intersection(os.environ)):
-        from harness.commands.terminal import data_console
+def show(lines: Sequence[str], path: Path | None) -> None:
+    """Print the ``lines`` of a plan or a status: in colours on a terminal, plain into pipes and files."""
+    may_be_terminal = os.isatty(1) or {"FORCE_COLOR", "TTY_COMPATIBLE"}.intersection(os.environ)  # as rich decides
+    if path is None and may_be_terminal and (console := data_console()).is_terminal:
+        from harness.report import tables
 
-        console = data_console()
-        if console.is_terminal:
-            with _to_stdout():
-                console.print(draw(), crop=False)
-            return
-    write(plain, path)
+        with _to_stdout():
+            console.print(tables.coloured(lines), crop=False)
+    else:
+        write("\n".join(lines), path)
 
 
 @contextlib.contextmanager
@@ -135,3 +133,48 @@ def deliver(text: str, path: Path | None, *, folds: bool = False) -> None:
             for line in text.splitlines():
                 say(line)
         say(f"note: {error.seen}")
+
+
+# -- terminals: rich loads slowly, so it is imported only where something is drawn -------------------------------------
+
+
+def data_console() -> Console:
+    """For tables on stdout; honours NO_COLOR, FORCE_COLOR and TERM=dumb."""
+    from rich.console import Console
+
+    class Data(Console):
+        def on_broken_pipe(self) -> None:
+            raise BrokenPipeError  # for _to_stdout
+
+    return Data(markup=False, highlight=False, emoji=False, soft_wrap=False)
+
+
+def progress_console() -> Console:
+    """For progress on stderr. A closed pipe is ignored, because it is no reason to stop a run half-way."""
+    from rich.console import Console
+
+    class Patient(Console):
+        def on_broken_pipe(self) -> None:
+            self.quiet = True
+
+    return Patient(stderr=True, markup=False, highlight=False, emoji=False)
+
+
+def may_redraw(console: Console) -> bool:
+    """Whether ``console`` is a terminal whose cursor can be moved; FORCE_COLOR alone does not make it one."""
+    try:
+        return console.file.isatty() and console.is_terminal and not console.is_dumb_terminal
+    except ValueError:  # closed
+        return False
+
+
+@contextlib.contextmanager
+def latest(first: str) -> Iterator[Callable[[str], None] | None]:
+    """A function that shows a line in place of the last one on stderr, and removes it at the end; None if the output is
+    no terminal."""
+    console = progress_console()
+    if not may_redraw(console):
+        yield None
+        return
+    with console.status(first, spinner="line") as status:
+        yield status.update

@@ -5,7 +5,6 @@ from __future__ import annotations
 from dataclasses import replace as replace_fields
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 import click
 
@@ -28,9 +27,6 @@ from harness.report.folding import within_width
 from harness.report.plan_text import Line, plan_lines, summary_lines
 from harness.report.typed import typed_lines
 from harness.util.shell import word
-
-if TYPE_CHECKING:
-    from rich.console import RenderableType
 
 FORMS = ("table", "json", "sh", "md")
 
@@ -86,14 +82,7 @@ def _plan(
     if form != FORMS[0]:
         write(_written(made, found, form, source), path)
     else:
-        lines = shown(todo, steps=path is not None)
-
-        def coloured() -> RenderableType:
-            from harness.report import tables  # loads rich, which only a terminal needs
-
-            return tables.plan(lines)
-
-        show(coloured, "\n".join(lines), path)
+        show(shown(todo, steps=path is not None), path)
     if path is not None:
         if form in ("json", "sh"):
             named = str(path) if path.is_absolute() or path.name[0] != "-" else f"./{path}"

@@ -13,8 +13,7 @@ from pathlib import Path
 from harness.cluster.recording import Recording
 from harness.commands import dask_cluster
 from harness.commands.at_least import enough
-from harness.commands.output import deliver, say
-from harness.commands.terminal import may_redraw, progress_console
+from harness.commands.output import deliver, may_redraw, progress_console, say
 from harness.errors import BadInput, ExitCode
 from harness.procedures.plan import Plan
 from harness.rehearsal import single_run

@@ -5,7 +5,6 @@ from __future__ import annotations
 import os
 import time
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 import click
 
@@ -18,9 +17,6 @@ from harness.commands.source import ClusterSource
 from harness.errors import BadInput, ExitCode
 from harness.report import data, text
 from harness.report.overview import StatusReport, overview
-
-if TYPE_CHECKING:
-    from rich.console import RenderableType
 
 EVERY = 5
 """Seconds between two looks of ``--watch``."""
@@ -97,11 +93,5 @@ def _show(found: ClusterSnapshot, form: str | None, path: Path | None) -> Status
     lines = completed("\n".join([*text.status_lines(seen, wide=form == "wide"), "", *told(found)])).split("\n")
     if found.age and not lines[0].startswith("NOT "):
         lines[0] = f"{found.age} ago: {lines[0]}"
-
-    def coloured() -> RenderableType:
-        from harness.report import tables  # loads rich, which only a terminal needs
-
-        return tables.status(lines)
-
-    show(coloured, "\n".join(lines), path)
+    show(lines, path)
     return seen

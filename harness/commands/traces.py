@@ -13,10 +13,9 @@ import click
 from harness.cluster import ClusterView
 from harness.cluster.run_record import RunRecord, utc_now
 from harness.commands.control import RunControl
-from harness.commands.output import ReaderGone, deliver, say, write
+from harness.commands.output import ReaderGone, deliver, may_redraw, progress_console, say, write
 from harness.commands.run_options import Run
 from harness.commands.same_cluster import completed
-from harness.commands.terminal import may_redraw, progress_console
 from harness.errors import BadInput, ExitCode, OvnswapError
 from harness.procedures.plan import Plan
 from harness.procedures.wanted import Wanted

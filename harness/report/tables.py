@@ -5,7 +5,7 @@ Print them with ``crop=False``: the terminal wraps long lines on the screen, and
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 
 from rich.console import Group, RenderableType
 from rich.text import Text
@@ -36,3 +36,9 @@ _OF_A_PLAN = {"head": "bold", "phase": "bold underline", "alarm": "bold red", "w
 def plan(lines: Iterable[Line]) -> RenderableType:
     """What ``ovnswap plan`` shows on a terminal: :func:`harness.report.plan_text.plan_lines` in colours."""
     return Group(*(Text(line, _OF_A_PLAN.get(line.kind, ""), no_wrap=True, overflow="ignore") for line in lines))
+
+
+def coloured(lines: Sequence[str]) -> RenderableType:
+    """The lines of a plan, which know their kinds, or else of a status."""
+    of_plan = [line for line in lines if isinstance(line, Line)]
+    return plan(of_plan) if of_plan else status(lines)
