@@ -13,9 +13,8 @@ from math import inf
 from pathlib import Path
 
 from harness.cluster.spec import ClusterSpec
-from harness.commands.output import say
+from harness.commands.output import make_directory, put, say
 from harness.commands.programs import VERDICTS, Program, overall
-from harness.commands.rehearsing import make_directory, put
 from harness.commands.textfiles import TextFiles
 from harness.console.requests import Asked
 from harness.errors import BadInput, ExitCode

@@ -16,16 +16,12 @@ from harness.cluster import Versions
 from harness.cluster.spec import ClusterSpec
 from harness.collect import is_cluster_file
 from harness.commands import programs, twin
-from harness.commands.at_least import at_least_option, enough
-from harness.commands.lint import check_alone, read_file, say_left_out
-from harness.commands.option_values import ClusterOptions, Options
+from harness.commands.at_least import at_least_option, enough, seconds_of
+from harness.commands.option_values import ClusterOptions, Options, versions_of
 from harness.commands.options import details_option, from_option, output_options, shared_option
-from harness.commands.output import check_writable, latest, say, write
-from harness.commands.programs import Program
-from harness.commands.rehearse import seconds_of
-from harness.commands.rehearsing import TELL_EVERY, make_directory, put
+from harness.commands.output import TELL_EVERY, check_writable, latest, make_directory, put, say, write
+from harness.commands.programs import Program, check_alone, read_file, say_left_out
 from harness.commands.run_options import state_directory
-from harness.commands.source import versions_of
 from harness.commands.textfiles import name_of
 from harness.errors import BadInput, ExitCode, reading
 from harness.evidence import Text

@@ -17,6 +17,7 @@ from harness.commands.labs import opened
 from harness.commands.option_values import Options
 from harness.commands.options import files_argument, output_options, source_options
 from harness.commands.output import check_writable, say, write
+from harness.commands.programs import check_alone, read_file, say_left_out
 from harness.commands.runbooks import lab_for
 from harness.commands.source import ClusterSource
 from harness.commands.verbs import check_subject
@@ -28,41 +29,6 @@ from harness.lint.rules import UNCLEAR, UNTRIED
 from harness.report import data
 from harness.report import lint as report
 from harness.runbook import AIMLESS, Runbook
-from harness.runbook.markdown_page import rollback
-from harness.runbook.source_file import LONGEST
-
-
-def read_file(name: str, instead: str = "") -> bytes:
-    """The bytes of a runbook. Raises :class:`BadInput` if it can't be read. ``instead`` is added to the advice: what
-    else the user may have meant."""
-    try:
-        with Path(name).open("rb") as file:
-            content = file.read(LONGEST + 1)
-    except OSError as error:
-        raise BadInput(f"{name}: {error.strerror or error}", todo=f"name a file that can be read{instead}") from None
-    if content.lstrip().startswith(b"{") and b'"kind": "Plan"' in content:
-        todo = f"`ovnswap rehearse {name}` tries it; `ovnswap plan ... -f plan.md` writes a page that can be read"
-        raise BadInput(f"{name} is a saved plan, not a runbook", todo=todo)
-    return content
-
-
-def say_left_out(content: bytes, name: str) -> None:
-    """Name the chapter of a page that is not judged."""
-    if not programs.is_program(name) and (lines := rollback(content.decode(errors="replace"))):
-        say(f"note: {name}:{lines[0]}: the rollback is not judged; to have it judged, give it a file of its own")
-
-
-def check_alone(content: bytes, name: str, label: str) -> None:
-    """Raise :class:`BadInput` for a file with several procedures, because a finding in one may not matter for the
-    other. ``label``: key of the label that places ovn-central."""
-    found = runbook.outline(content, name, label)
-    if len(found) < 2:
-        return
-    seen = f"{name} has {len(found)} procedures: {', '.join(f'{verb} from line {line}' for verb, line in found)}"
-    verbs = " or ".join(f"--verb {verb}" for verb in dict.fromkeys(verb for verb, _ in found))
-    if runbook.outline(content, name, label, "replace") != found:
-        verbs += " or --verb replace"
-    raise BadInput(seen, why="each is about a node of its own", todo=f"{verbs}, or --verb all for each by itself")
 
 
 def _read(content: bytes, name: str, view: ClusterView, node: str, verb: str, *, lab: bool) -> tuple[Runbook, ...]:

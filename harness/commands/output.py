@@ -6,6 +6,7 @@ import contextlib
 import json
 import os
 import sys
+import tempfile
 from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -27,6 +28,10 @@ NO_READER = 141
 
 AS_YAML = "harness.as_yaml"
 """In the ``meta`` of click's context: results in JSON are printed as YAML."""
+
+
+TELL_EVERY = 5.0
+"""Seconds between two lines of progress, where a line can't be redrawn."""
 
 
 class ReaderGone(click.exceptions.Exit):
@@ -133,6 +138,32 @@ def deliver(text: str, path: Path | None, *, folds: bool = False) -> None:
             for line in text.splitlines():
                 say(line)
         say(f"note: {error.seen}")
+
+
+def make_directory(directory: Path | None) -> None:
+    """Create the directory of ``--report``. Raises :class:`BadInput` for a bad path, before any work is done for it."""
+    if directory is None:
+        return
+    try:
+        directory.mkdir(parents=True, exist_ok=True)
+        tempfile.TemporaryFile(dir=directory).close()
+    except OSError as error:
+        raise BadInput(f"can't write to {directory}: {error.strerror}", todo="name another directory") from None
+
+
+def put(path: Path, text: str) -> None:
+    """Write ``text`` to ``path`` in one step: readers see the old file or the whole new one."""
+    handle, name = tempfile.mkstemp(dir=path.parent, prefix=f".{path.name}.")
+    try:
+        with os.fdopen(handle, "w", encoding="utf-8") as stream:
+            stream.write(text)
+            stream.flush()
+            os.fsync(stream.fileno())
+            os.fchmod(stream.fileno(), 0o644)
+        os.replace(name, path)
+    except BaseException:
+        os.unlink(name)
+        raise
 
 
 # -- terminals: rich loads slowly, so it is imported only where something is drawn -------------------------------------

@@ -1,4 +1,5 @@
-"""Programs among runbooks: scripts, playbooks, Makefiles, Python. They are run where that is possible."""
+"""The files that ``lint``, ``gate`` and ``rehearse`` are given: reading them, and whether they are programs that can be
+run here, such as scripts, playbooks, Makefiles and Python."""
 
 from __future__ import annotations
 
@@ -9,8 +10,11 @@ from pathlib import Path
 
 import click
 
+from harness import runbook
 from harness.commands.help_text import SectionCommand
-from harness.errors import ExitCode
+from harness.commands.output import say
+from harness.errors import BadInput, ExitCode
+from harness.runbook.markdown_page import rollback
 from harness.runbook.source_file import LONGEST, called, command_of
 
 VERDICTS = {
@@ -19,7 +23,7 @@ VERDICTS = {
     ExitCode.FAILED: "failed",
     ExitCode.INTERRUPTED: "interrupted",
 }
-"""What is said of scripts, the word that wins over all others last."""
+"""The verdict for each exit code of a script. Of several verdicts the later one here counts."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -37,6 +41,39 @@ def overall(codes: Iterable[ExitCode]) -> ExitCode:
     return max(codes, key=list(VERDICTS).index)
 
 
+def read_file(name: str, instead: str = "") -> bytes:
+    """The bytes of a runbook. Raises :class:`BadInput` if it can't be read. ``instead`` is added to the advice: what
+    else the user may have meant."""
+    try:
+        with Path(name).open("rb") as file:
+            content = file.read(LONGEST + 1)
+    except OSError as error:
+        raise BadInput(f"{name}: {error.strerror or error}", todo=f"name a file that can be read{instead}") from None
+    if content.lstrip().startswith(b"{") and b'"kind": "Plan"' in content:
+        todo = f"`ovnswap rehearse {name}` tries it; `ovnswap plan ... -f plan.md` writes a page that can be read"
+        raise BadInput(f"{name} is a saved plan, not a runbook", todo=todo)
+    return content
+
+
+def say_left_out(content: bytes, name: str) -> None:
+    """Name the chapter of a page that is not judged."""
+    if not is_program(name) and (lines := rollback(content.decode(errors="replace"))):
+        say(f"note: {name}:{lines[0]}: the rollback is not judged; to have it judged, give it a file of its own")
+
+
+def check_alone(content: bytes, name: str, label: str) -> None:
+    """Raise :class:`BadInput` for a file with several procedures, because a finding in one may not matter for the
+    other. ``label``: key of the label that places ovn-central."""
+    found = runbook.outline(content, name, label)
+    if len(found) < 2:
+        return
+    seen = f"{name} has {len(found)} procedures: {', '.join(f'{verb} from line {line}' for verb, line in found)}"
+    verbs = " or ".join(f"--verb {verb}" for verb in dict.fromkeys(verb for verb, _ in found))
+    if runbook.outline(content, name, label, "replace") != found:
+        verbs += " or --verb replace"
+    raise BadInput(seen, why="each is about a node of its own", todo=f"{verbs}, or --verb all for each by itself")
+
+
 def is_program(name: str) -> bool:
     """Whether the file ``name`` is run, and not typed from."""
     return bool(_command(name))
@@ -50,7 +87,7 @@ def _command(name: str) -> list[str]:
 
 
 def calls_others(name: str) -> bool:
-    """Whether a program that can be run names files beside it, so that what it does may stand there."""
+    """Whether a program that can be run here calls files beside it, which may hold its commands."""
     return not unavailable(name) and bool(
         called(Path(name), Path(name).read_text(encoding="utf-8", errors="replace"))[1]
     )

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 import time
 from contextlib import closing
 from dataclasses import dataclass, replace
@@ -17,7 +16,7 @@ from harness.cluster.spec import TODAY
 from harness.commands import rehearsing, twin
 from harness.commands.aloud import aloud
 from harness.commands.asked import PLANS, FileGroup, add_verbs, lab_for
-from harness.commands.at_least import at_least_option, enough
+from harness.commands.at_least import at_least_option, enough, seconds_of
 from harness.commands.help_text import RARELY
 from harness.commands.interrupts import BEGAN
 from harness.commands.labs import lab_like
@@ -370,15 +369,6 @@ def _once(context: click.Context, case: Case, backend: str, words: Words, form: 
             if not 1 <= hit.step <= steps:
                 raise BadInput(f"--at {hit}: there is no step {hit.step}", todo=f"choose from 1 to {steps}")
         raise BadInput("the fault changed nothing", why="the run says nothing about it", todo="choose another place")
-
-
-def seconds_of(text: str) -> float:
-    """``90``, ``90s``, ``5m`` or ``1h`` in seconds. Raises :class:`BadInput` for anything else, and for nothing."""
-    match = re.fullmatch(r"([0-9]+(?:\.[0-9]+)?)([smh]?)", text.strip())
-    seconds = float(match[1]) * {"": 1, "s": 1, "m": 60, "h": 3600}[match[2]] if match else 0.0
-    if seconds <= 0:
-        raise BadInput(f"{text!r} is no time budget", why="a number above 0, with s, m or h", todo="--time-budget 60s")
-    return seconds
 
 
 add_verbs(rehearse, _options, _rehearse)

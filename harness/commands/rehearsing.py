@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import os
-import tempfile
 import time
 from collections.abc import Iterator
 from contextlib import closing, contextmanager, nullcontext, suppress
@@ -13,7 +11,7 @@ from pathlib import Path
 from harness.cluster.recording import Recording
 from harness.commands import dask_cluster
 from harness.commands.at_least import enough
-from harness.commands.output import deliver, may_redraw, progress_console, say
+from harness.commands.output import TELL_EVERY, deliver, make_directory, may_redraw, progress_console, put, say
 from harness.errors import BadInput, ExitCode
 from harness.procedures.plan import Plan
 from harness.rehearsal import single_run
@@ -27,8 +25,6 @@ from harness.search import receipt, rehearse
 from harness.search.rehearse import STORIES, Rehearsal, Request, Show, Watcher, check_targets
 from harness.util.signals import Halted, breakable, stopping
 
-TELL_EVERY = 5.0
-"""Seconds between two lines of progress, where a line can't be redrawn."""
 DRAWN = 0.97
 """Share of the time budget after which no more pictures are made for the report."""
 CODES = {"passed": ExitCode.OK, "failed": ExitCode.FAILED, "nothing": ExitCode.INCONCLUSIVE}
@@ -110,17 +106,6 @@ def check_nodes(saved: Plan, case: Case) -> None:
 # -- what is kept -----------------------------------------------------------------------------------------------------
 
 
-def make_directory(directory: Path | None) -> None:
-    """Create the directory of ``--report``. Raises :class:`BadInput` for a bad path, before any work is done for it."""
-    if directory is None:
-        return
-    try:
-        directory.mkdir(parents=True, exist_ok=True)
-        tempfile.TemporaryFile(dir=directory).close()
-    except OSError as error:
-        raise BadInput(f"can't write to {directory}: {error.strerror}", todo="name another directory") from None
-
-
 def _keep(found: Rehearsal, directory: Path | None) -> None:
     """Write report, page and receipt; the receipt last, so that it never stands beside an older report."""
     if directory is None:
@@ -147,18 +132,3 @@ def _keep(found: Rehearsal, directory: Path | None) -> None:
     except OSError as error:
         raise BadInput(f"can't write to {directory}: {error.strerror}", todo="name another directory") from None
     say(f"receipt, report and page written to {directory}")
-
-
-def put(path: Path, text: str) -> None:
-    """Write ``text`` to ``path`` in one step: readers see the old file or the whole new one."""
-    handle, name = tempfile.mkstemp(dir=path.parent, prefix=f".{path.name}.")
-    try:
-        with os.fdopen(handle, "w", encoding="utf-8") as stream:
-            stream.write(text)
-            stream.flush()
-            os.fsync(stream.fileno())
-            os.fchmod(stream.fileno(), 0o644)
-        os.replace(name, path)
-    except BaseException:
-        os.unlink(name)
-        raise

@@ -13,8 +13,9 @@ from harness.cluster import ClusterView, Fact, NodeFiles, Remark
 from harness.cluster.addresses import is_ip
 from harness.collect import made_at
 from harness.commands import cluster
+from harness.commands.option_values import versions_of
 from harness.commands.output import say
-from harness.commands.source import ClusterSource, versions_of
+from harness.commands.source import ClusterSource
 from harness.commands.textfiles import TextFiles, name_of
 from harness.commands.verbs import check_source
 from harness.errors import BadInput, reading

@@ -5,7 +5,6 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
@@ -17,7 +16,7 @@ from harness import executors
 from harness.cluster import Versions
 from harness.cluster.spec import EXAMPLE_VERSIONS, ClusterSpec
 from harness.commands import cluster, same_cluster, standard_input
-from harness.commands.option_values import ClusterOptions
+from harness.commands.option_values import ClusterOptions, versions_of
 from harness.commands.textfiles import name_of
 from harness.errors import BadInput
 
@@ -240,16 +239,3 @@ def _check_together(typed: set[str], backend: str | None, text: Sequence[str]) -
     for name in strays:
         if name in typed:
             raise BadInput(f"{_flag(name)} has no effect with {where}", todo="leave it out")
-
-
-def versions_of(options: ClusterOptions, known: Versions = EXAMPLE_VERSIONS) -> Versions:
-    """``known``, replaced by the releases of the command line. Raises :class:`BadInput` for invalid ones."""
-    kubernetes = options.kubernetes
-    if kubernetes is not None:
-        match = re.fullmatch(r"v?([0-9]{1,2})\.([0-9]{1,3})(?:\..*)?", kubernetes)
-        if match is None:
-            raise BadInput(f"{kubernetes!r} is no Kubernetes release", todo="--kubernetes 1.20")
-        known = replace(known, kubernetes=(int(match[1]), int(match[2])))
-    if options.kube_ovn is not None:
-        known = replace(known, kube_ovn=options.kube_ovn)
-    return replace(known, ovs=options.ovs) if options.ovs is not None else known

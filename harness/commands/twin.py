@@ -21,9 +21,9 @@ from harness.cluster import DATABASES, ClusterView, Database, Fact, Node, Versio
 from harness.cluster.addresses import host_of, is_ip
 from harness.cluster.kube_ovn_releases import ovs_release
 from harness.cluster.spec import EXAMPLE_VERSIONS, ClusterSpec, ServerId, installed
-from harness.commands.option_values import ClusterOptions
+from harness.commands.option_values import ClusterOptions, versions_of
 from harness.commands.output import say
-from harness.commands.source import ClusterSource, versions_of
+from harness.commands.source import ClusterSource
 from harness.commands.textfiles import LARGEST, TextFiles, name_of
 from harness.commands.verbs import check_source
 from harness.diagnosis import outsiders
