@@ -11,9 +11,8 @@ from math import inf
 from pathlib import Path
 
 from harness.commands import as_is
-from harness.commands.as_is import FAULTS, SCRIPT, Script
+from harness.commands.as_is import FAULTS, SCRIPT, Script, cause, findings, never_ends
 from harness.commands.output import say
-from harness.commands.run_findings import cause, findings, never_ends
 from harness.console.requests import Asked
 from harness.errors import BadInput
 from harness.gate import corpus_stage
@@ -25,6 +24,7 @@ from harness.gate.verdict import LONGEST_STALL, GateResult, Story
 from harness.lab_api.scripts import PLAYED, Ran
 from harness.rehearsal.case import Case, PlannedFault, Position
 from harness.rehearsal.single_run import RunSummary, Verdict
+from harness.runbook.player import READS
 from harness.search.fault_plans import AllPairs
 from harness.search.worker_pool import campaign
 
@@ -117,7 +117,7 @@ class _Plays:
         """Whether a run without a fault has ended badly: then nothing more is tried."""
 
     def faults(self, calm: Sequence[Tried]) -> Iterator[Tried]:
-        """Each fault at each change, for each size of the clusters of ``calm``. Clusters of a size take turns."""
+        """Each fault at each change, on each size of the clusters of ``calm``. Clusters of the same size take turns."""
         changes, sizes = len(self.first.changes), dict.fromkeys(one.shape.members for one in calm)
         turns = [cycle([one for one in calm if one.shape.members == size]) for size in sizes]
         largest = max((one.case.spec for one in calm), key=lambda spec: spec.members)
@@ -128,22 +128,23 @@ class _Plays:
                 yield Tried("faults", one.shape, case, changes * len(FAULTS))
 
     def change_at(self, hit: PlannedFault, lines: Sequence[int]) -> int:
-        """The change at which a fault comes that is planned for a step; 0: before the file begins. ``lines``: of the
-        steps."""
+        """The number of the change that corresponds to the step of ``hit``; 0: before the file begins. ``lines`` has
+        the line of each step."""
         if (hit.step, hit.position) == (1, Position.BEFORE):
             return 0
         later = (one.number for one in self.first.changes if one.line >= lines[min(hit.step, len(lines)) - 1])
         return next(later, len(self.first.changes))
 
     def replayed(self, story: Story, lines: Sequence[int]) -> Story:
-        """``story`` with a run on real servers. No play has their clock, so they get the steps of the same lines."""
+        """``story`` with a run on real servers. A file can't be played on their clock, so they run the steps that were
+        read from the same lines."""
         case, hits = story.shortest.case, list[PlannedFault]()
         for hit in case.hits:
             line = self.first.changes[hit.step - 1].line if hit.step else 0
             hits.append(replace(hit, step=min(len(lines), 1 + sum(one < line for one in lines))))
         if not self._subject.ends and not story.shape.like:
             with suppress(BadInput):
-                steps = replace(self._subject.case(story.shape, pace=case.pace or as_is.READS), hits=tuple(hits))
+                steps = replace(self._subject.case(story.shape, pace=case.pace or READS), hits=tuple(hits))
                 return on_real_servers(story, self._settings, steps)
         return story
 

@@ -16,7 +16,7 @@ from support_lab import has_modules, needs_kubectl
 
 from harness.cluster.spec import ClusterSpec
 from harness.commands import plays, programs
-from harness.commands.run_findings import never_ends
+from harness.commands.as_is import never_ends
 from harness.console.requests import Asked
 from harness.errors import BadInput
 from harness.gate.gate import Settings
