@@ -9,7 +9,6 @@ import click
 
 from harness.cluster import DATABASES
 from harness.commands import labs, operate, same_cluster, snapshot, twin
-from harness.commands.asked import FileGroup, add_saved, add_verbs, lab_for
 from harness.commands.control import RunControl
 from harness.commands.option_values import ClusterOptions
 from harness.commands.options import files_argument, run_options, together
@@ -19,6 +18,7 @@ from harness.commands.run_options import Run, control_options, traces_options
 from harness.commands.running import Target, run
 from harness.commands.source import ClusterSource
 from harness.commands.traces import RunJournal, conclude, record_of, reporter_of
+from harness.commands.verbs import FileGroup, add_saved, add_verbs, lab_for
 from harness.errors import BadInput, Inconclusive, Interrupted, PlanStale, StepFailed, StoppedSafe
 from harness.executor import Executor
 from harness.procedures.plan import Plan

@@ -10,7 +10,6 @@ import click
 from harness.cluster import DATABASES, ClusterView
 from harness.cluster.preflight import OK, REFUSED, Check
 from harness.commands import cluster
-from harness.commands.asked import PlanGroup, add_saved, add_verbs
 from harness.commands.operate import ROLES
 from harness.commands.options import files_argument, output_options, source_options, together
 from harness.commands.output import check_writable, write
@@ -19,6 +18,7 @@ from harness.commands.plan_anew import plan_anew, require_rehearsal
 from harness.commands.same_cluster import completed
 from harness.commands.snapshot import ClusterSnapshot, look, told
 from harness.commands.source import ClusterSource
+from harness.commands.verbs import PlanGroup, add_saved, add_verbs
 from harness.diagnosis.conditions import between, storage
 from harness.errors import ExitCode, OvnswapError, PlanStale, Refused
 from harness.procedures.plan import Plan

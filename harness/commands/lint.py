@@ -20,7 +20,7 @@ from harness.commands.output import check_writable, say, write
 from harness.commands.programs import check_alone, read_file, say_left_out
 from harness.commands.runbooks import lab_for
 from harness.commands.source import ClusterSource
-from harness.commands.verbs import check_subject
+from harness.commands.textfiles import check_subject
 from harness.errors import BadInput, ExitCode, reading
 from harness.gate.subject import Subject, as_book, other_member_leads
 from harness.lint import ERROR, NOTE, Finding

@@ -9,13 +9,12 @@ from pathlib import Path
 import click
 
 from harness.commands import same_cluster
-from harness.commands.asked import add_verbs
 from harness.commands.options import details_option, files_argument, output_options, source_options, together
 from harness.commands.output import AS_YAML, check_writable, say, show, write
 from harness.commands.same_cluster import completed, completed_checks
 from harness.commands.snapshot import ClusterSnapshot, look, say_assumptions, told
 from harness.commands.source import ClusterSource
-from harness.commands.verbs import VerbGroup
+from harness.commands.verbs import VerbGroup, add_verbs
 from harness.errors import BadInput, ExitCode
 from harness.procedures.binding import Binding
 from harness.procedures.plan import Plan

@@ -15,7 +15,6 @@ from harness import executors, tape
 from harness.cluster.spec import TODAY
 from harness.commands import rehearsing, twin
 from harness.commands.aloud import aloud
-from harness.commands.asked import PLANS, FileGroup, add_verbs, lab_for
 from harness.commands.at_least import at_least_option, enough, seconds_of
 from harness.commands.help_text import RARELY
 from harness.commands.interrupts import BEGAN
@@ -34,8 +33,8 @@ from harness.commands.plan_anew import again
 from harness.commands.programs import ARGUMENTS, RunsPrograms
 from harness.commands.run_options import typed
 from harness.commands.source import ClusterSource
-from harness.commands.textfiles import TextFiles, saved_plan
-from harness.commands.verbs import check_subject
+from harness.commands.textfiles import TextFiles, check_subject, saved_plan
+from harness.commands.verbs import PLANS, FileGroup, add_verbs, lab_for
 from harness.errors import BadInput, ExitCode, OvnswapError, reading
 from harness.executor import WaitTimeout
 from harness.procedures.plan import Plan, load

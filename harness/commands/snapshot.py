@@ -16,8 +16,7 @@ from harness.commands import cluster
 from harness.commands.option_values import versions_of
 from harness.commands.output import say
 from harness.commands.source import ClusterSource
-from harness.commands.textfiles import TextFiles, name_of
-from harness.commands.verbs import check_source
+from harness.commands.textfiles import TextFiles, check_source, name_of
 from harness.errors import BadInput, reading
 from harness.evidence import Text, Unread, read_cluster
 from harness.evidence.gathered import gather

@@ -85,3 +85,15 @@ def holds_cluster(path: Path) -> bool:
         return gather([Text(str(path), text)]).has_state
     except BadInput:  # nothing about a cluster, or a damaged text
         return is_cluster_file(text)
+
+
+def check_subject(content: bytes | str, name: str, command: str) -> None:
+    """Raises :class:`BadInput` for a cluster's file given as a plan or runbook."""
+    if is_cluster_file(content):
+        raise BadInput(f"{name} tells of a cluster, not what to do there", todo=f"ovnswap {command} {name}")
+
+
+def check_source(content: str, name: str) -> None:
+    """Raises :class:`BadInput` for a saved plan given as the cluster."""
+    if re.match(r'\{\s*"apiVersion": "ovnswap/[^"]*",\s*"kind": "Plan"', content):
+        raise BadInput(f"{name} is a saved plan, and no cluster", todo=f"plans stand alone: ovnswap apply {name}")

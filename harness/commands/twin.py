@@ -24,8 +24,7 @@ from harness.cluster.spec import EXAMPLE_VERSIONS, ClusterSpec, ServerId, instal
 from harness.commands.option_values import ClusterOptions, versions_of
 from harness.commands.output import say
 from harness.commands.source import ClusterSource
-from harness.commands.textfiles import LARGEST, TextFiles, name_of
-from harness.commands.verbs import check_source
+from harness.commands.textfiles import LARGEST, TextFiles, check_source, name_of
 from harness.diagnosis import outsiders
 from harness.errors import BadInput
 from harness.evidence import Text, read_cluster

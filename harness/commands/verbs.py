@@ -1,17 +1,33 @@
-"""A command group that takes its options before or after the verb."""
+"""The verbs of ``plan``, ``apply`` and their like: the changes and recoveries that can be asked for, or a saved plan in
+their place. Options may stand before or after the verb."""
 
 from __future__ import annotations
 
-import re
 import shlex
+from collections.abc import Callable
+from dataclasses import dataclass, replace
 from difflib import get_close_matches
+from functools import partial
 from pathlib import Path
 
 import click
 
-from harness.collect import is_cluster_file
+from harness.cluster.backup_file import read_backup
+from harness.cluster.spec import ClusterSpec
 from harness.commands.help_text import SectionCommand, SectionGroup
-from harness.errors import BadInput
+from harness.commands.node_names import members, others
+from harness.commands.option_values import Options
+from harness.commands.options import (
+    Decorator,
+    file_names,
+    procedure_options,
+    recovery_options,
+    removal_options,
+)
+from harness.commands.textfiles import TextFiles, check_subject, name_of, saved_plan
+from harness.errors import BadInput, reading
+from harness.procedures.plan import load
+from harness.procedures.wanted import Wanted
 
 VALUE_OF = "--verb"
 """Option whose value may be a word like ``remove``, which is not the verb then."""
@@ -58,13 +74,118 @@ class VerbGroup(SectionGroup):
         return [name for name, command in self.commands.items() if not command.hidden]
 
 
-def check_subject(content: bytes | str, name: str, command: str) -> None:
-    """Raises :class:`BadInput` for a cluster's file given as a plan or runbook."""
-    if is_cluster_file(content):
-        raise BadInput(f"{name} tells of a cluster, not what to do there", todo=f"ovnswap {command} {name}")
+PLANS = (".json", ".yaml", ".yml")
+"""Endings of saved plans."""
 
 
-def check_source(content: str, name: str) -> None:
-    """Raises :class:`BadInput` for a saved plan given as the cluster."""
-    if re.match(r'\{\s*"apiVersion": "ovnswap/[^"]*",\s*"kind": "Plan"', content):
-        raise BadInput(f"{name} is a saved plan, and no cluster", todo=f"plans stand alone: ovnswap apply {name}")
+class PlanGroup(VerbGroup):
+    """A group of verbs that also takes a saved plan in place of a verb."""
+
+    otherwise = "saved"
+
+    def recognise(self, argument: str) -> bool:
+        return argument.lower().endswith(PLANS)
+
+
+class FileGroup(PlanGroup):
+    """A :class:`PlanGroup` that takes any file, and ``-``. ``endings`` tell a misspelt file name from a verb."""
+
+    endings: tuple[str, ...] = PLANS
+
+    def recognise(self, argument: str) -> bool:
+        if argument.startswith("-"):
+            return argument == "-"
+        return "/" in argument or argument.lower().endswith(self.endings) or Path(argument).is_file()
+
+
+# -- the changes that can be asked for ---------------------------------------------------------------------------------
+
+_node = partial(click.argument, "node", metavar="NODE", shell_complete=members)
+
+VERBS: dict[str, tuple[str, tuple[Decorator, ...]]] = {
+    "remove": ("Take NODE out of ovn-central.", (_node(), removal_options)),
+    "add": ("Bring NODE into ovn-central.", (_node(shell_complete=others),)),
+    "replace": (
+        "Put another node in OLD's place. Adds first if OLD lives, removes first if it is dead.",
+        (
+            _node(metavar="OLD"),
+            click.option(
+                "--with", "spare", metavar="NEW", shell_complete=others, help="The node that comes in.  [required]"
+            ),
+        ),
+    ),
+    "readdress": ("Bring NODE in again after its address has changed.", (_node(),)),
+    "repair": ("Give a damaged member a new copy from the others.", (_node(),)),
+    "restore": (
+        "Replace the rows of nb or sb by those of the backup FILE.",
+        (
+            _node(metavar="FILE", shell_complete=file_names),
+            click.option("--database", "spare", type=click.Choice(("nb", "sb")), help="Refuse a backup of the other."),
+        ),
+    ),
+    "recover": ("Build the databases anew when most members are lost. Takes the last copy.", (recovery_options,)),
+}
+"""Each change's help, and its own arguments and options."""
+
+
+@dataclass(frozen=True, slots=True)
+class ChangeOptions(Options):
+    """The nodes of a change, and how it is to be made."""
+
+    node: str = ""
+    spare: str | None = None
+    gone: tuple[str, ...] = ()
+    copy: str = ""
+    from_kubernetes: bool = False
+    procedure: str = "guarded"
+    accept_stall: bool = False
+    mend: bool = False
+    agents_at_once: int | None = None
+
+
+def add_verbs(group: click.Group, options: Decorator, carry_out: Callable[..., None]) -> None:
+    """Give ``group`` a subcommand for each of :data:`VERBS`, which takes ``options`` besides. ``carry_out`` gets the
+    context, the change that is wanted, and all options by their names."""
+    for name, (words, own) in VERBS.items():
+
+        def command(context: click.Context, /, *, verb: str = name, files: tuple[str, ...], **_: object) -> None:
+            given = ChangeOptions.of(context.params)
+            spare = given.spare or ""
+            if verb == "replace" and not spare:  # a word behind OLD that names no file is most likely the new node
+                meant = [one for one in files if not Path(one).exists() and one not in ("with", "by", "to")]
+                todo = f"--with {meant[0] if meant else 'NEW'}; ovnswap status shows which nodes are no members"
+                raise BadInput("Missing option '--with'", todo=todo)
+            if verb == "replace" and Path(spare).suffix and Path(spare).is_file():
+                raise BadInput(f"{spare} is a file, and no new node is named", todo=f"--with NEW {spare}")
+            wanted = Wanted(given.procedure, verb, given.node or given.copy, spare, given.accept_stall, gone=given.gone)
+            at_once, leaves = given.agents_at_once or 0, given.from_kubernetes
+            wanted = replace(wanted, at_once=at_once, from_kubernetes=leaves, mend=given.mend)
+            carry_out(context, wanted, **context.params)
+
+        for option in (click.pass_context, options, procedure_options, *reversed(own)):
+            command = option(command)
+        group.command(name, help=words)(command)
+
+
+def add_saved(group: click.Group, options: Decorator, carry_out: Callable[..., None], words: str) -> None:
+    """Give ``group``, a :class:`PlanGroup`, the subcommand for a saved plan; ``words`` are its help."""
+
+    def saved(context: click.Context, /, file: str, **values: object) -> None:
+        text = TextFiles().read(file, "plan")
+        check_subject(text, file, f"{group.name} remove|add|replace NODE")
+        with reading(name_of(file)):
+            plan = load(saved_plan(text), name_of(file))
+        carry_out(context, replace(Wanted.like(plan), saved=plan), plan=plan, **values)
+
+    command = click.argument("file", metavar="PLAN.json")(options(click.pass_context(saved)))
+    group.command("saved", help=words, hidden=True)(command)
+
+
+def lab_for(wanted: Wanted | None, spec: ClusterSpec) -> ClusterSpec:
+    """``spec``, with what ``wanted`` needs: a backup is put back into the installation that it is of.
+
+    Raises :class:`BadInput` for a file that is no backup.
+    """
+    if wanted is None or wanted.verb != "restore":
+        return spec
+    return replace(spec, mac_prefix=read_backup(Path(wanted.node)).identity)
