@@ -15,7 +15,7 @@ from harness.commands.output import say
 from harness.commands.past_runs import describe, last_left, reverse, ways_on
 from harness.commands.resume import close, on_a_cluster
 from harness.commands.run_options import Run
-from harness.commands.traces import conclude, user
+from harness.commands.running import conclude, user
 from harness.errors import NothingToDo, OvnswapError, Refused, StoppedSafe
 from harness.procedures.plan import Plan
 from harness.procedures.wanted import Wanted, make

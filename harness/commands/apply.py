@@ -15,9 +15,8 @@ from harness.commands.options import files_argument, run_options, together
 from harness.commands.output import say
 from harness.commands.plan_anew import plan_anew
 from harness.commands.run_options import Run, control_options, traces_options
-from harness.commands.running import Target, run
+from harness.commands.running import RunJournal, Target, conclude, record_of, reporter_of, run
 from harness.commands.source import ClusterSource
-from harness.commands.traces import RunJournal, conclude, record_of, reporter_of
 from harness.commands.verbs import FileGroup, add_saved, add_verbs, lab_for
 from harness.errors import BadInput, Inconclusive, Interrupted, PlanStale, StepFailed, StoppedSafe
 from harness.executor import Executor

@@ -17,8 +17,8 @@ from harness.commands.operate import check_release
 from harness.commands.options import files_argument, source_options, together
 from harness.commands.output import say
 from harness.commands.run_options import Run, control_options, traces_options
+from harness.commands.running import record_of
 from harness.commands.source import ClusterSource
-from harness.commands.traces import record_of
 from harness.commands.verbs import PlanGroup, add_saved, add_verbs
 from harness.errors import NothingToDo, OvnswapError, PlanStale, Refused
 from harness.procedures.plan import Plan, safe_points

@@ -23,8 +23,7 @@ from harness.commands.option_values import ClusterOptions
 from harness.commands.output import say, write
 from harness.commands.plan_anew import plan_anew, require_rehearsal
 from harness.commands.run_options import Run
-from harness.commands.running import Target, run
-from harness.commands.traces import RunJournal, record_of, reporter_of
+from harness.commands.running import RunJournal, Target, record_of, reporter_of, run
 from harness.diagnosis import forbidding, plan_checks
 from harness.errors import BadInput, ExitCode, Interrupted, OvnswapError, Refused, StoppedSafe
 from harness.executor import LabExecutor, Reply

@@ -17,7 +17,7 @@ from harness.commands.options import acceptance_options, cluster_options, togeth
 from harness.commands.output import say
 from harness.commands.past_runs import describe, last_left, record_in
 from harness.commands.run_options import Run, control_options, traces_options
-from harness.commands.traces import conclude
+from harness.commands.running import conclude
 from harness.errors import NothingToDo, StepFailed
 from harness.executor import WaitTimeout
 from harness.procedures.wanted import Wanted

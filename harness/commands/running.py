@@ -1,24 +1,40 @@
-"""Runs a plan in a lab or on a cluster; in a lab a client writes all the time."""
+"""Runs a plan in a lab or on a cluster, and keeps its traces. In a lab a client writes all the time."""
 
 from __future__ import annotations
 
+import contextlib
+import getpass
+import os
+import socket
 from collections.abc import Mapping
 from dataclasses import dataclass
+from pathlib import Path
 from typing import TYPE_CHECKING
 
-from harness.cluster.run_record import utc_now
+import click
+
+from harness.cluster import ClusterView
+from harness.cluster.run_record import RunRecord, utc_now
 from harness.commands.control import RunControl
-from harness.errors import Interrupted, OvnswapError
+from harness.commands.output import ReaderGone, deliver, may_redraw, progress_console, say, write
+from harness.commands.run_options import Run
+from harness.commands.same_cluster import completed
+from harness.errors import BadInput, ExitCode, Interrupted, OvnswapError
 from harness.executor import Capability, LabExecutor
 from harness.procedures.plan import Plan
+from harness.procedures.wanted import Wanted
+from harness.report import data
+from harness.report.durations import durations
 from harness.report.judging import judge, settle
-from harness.report.live import Reporter
-from harness.report.outcome import Outcome
+from harness.report.live import LiveReporter, PlainReporter, Reporter
+from harness.report.outcome import Outcome, outcome_data, outcome_lines, outcome_page
+from harness.report.page import render
 from harness.runner import Pace, Progress
 from harness.runner.evidence import Evidence
 from harness.runner.journal import FileJournal
 from harness.runner.recorder import Recorder
 from harness.runner.session import JudgedSession
+from harness.util.shell import word
 
 if TYPE_CHECKING:
     from harness.executors.kube.lease import Lock
@@ -98,3 +114,90 @@ def run(lab: Target, plan: Plan, journal: FileJournal, reporter: Reporter, pace:
         announced=plan.lowest(session.before) if session.before is not None else {},
         recorder=recorder,
     )
+
+
+# -- what a run leaves for people: its journal, its result, its page ---------------------------------------------------
+
+_ELSEWHERE = "--journal PATH writes it elsewhere"
+
+
+class RunJournal(FileJournal):
+    """A journal that stops the run when it can't be written: at once before the first step, later at the next safe
+    point."""
+
+    control: RunControl | None = None
+
+    def __init__(self, path: Path) -> None:
+        """Raises :class:`BadInput` if it can't be written."""
+        try:
+            super().__init__(path, self._complain)
+        except OSError as error:
+            raise BadInput(f"can't write the journal {path}: {error.strerror or error}", todo=_ELSEWHERE) from None
+
+    def record(self, event: str, **values: object) -> None:
+        try:
+            super().record(event, **values)
+        except OSError as error:
+            seen = f"can't write the journal {self.path}: {error.strerror or error}"
+            raise OvnswapError(seen, why="a run that nobody can follow is not gone on with", todo=_ELSEWHERE) from None
+
+    def _complain(self, error: OSError) -> None:
+        if self.control is not None:
+            self.control.ask(f"can't write the journal {self.path}: {error.strerror or error}")
+
+    def close(self) -> None:
+        """Print the lines that never got onto the disk, so that nothing is lost."""
+        for line in self.missing:
+            say(f"not in the journal: {line}")
+        super().close()
+
+
+def record_of(how: Run, backend: str, plan: Plan, view: ClusterView) -> RunRecord:
+    """The run as it begins."""
+    return RunRecord(
+        run_id=how.run_id(backend),
+        **Wanted.like(plan).recorded(),
+        command=how.command,
+        digest=plan.digest,
+        who=user(),
+        host=socket.gethostname(),
+        journal=str(how.journal_path(backend).absolute()),
+        members=tuple(node.name for node in view.nodes if node.address in view.node_ips),
+        began=utc_now(),
+    )
+
+
+def user() -> str:
+    """The name of the user who runs this."""
+    try:
+        return getpass.getuser()
+    except (KeyError, OSError):
+        return str(os.getuid())
+
+
+def reporter_of(plan: Plan, control: RunControl, view: ClusterView, log: Path) -> Reporter:
+    """A picture on a terminal, lines elsewhere."""
+    console = progress_console()
+    if not may_redraw(console) or control.conditions.ask:  # nothing may be drawn over a question
+        return PlainReporter(say)
+    awaited = [step.done_when(view) for step in plan.steps]
+    return LiveReporter(console, plan, control, durations(plan, view).seconds, awaited, str(log))
+
+
+def conclude(context: click.Context, outcome: Outcome, how: Run) -> None:
+    """Print the result, draw the page, and end with the run's own error or exit code."""
+    text = data.dump(outcome_data(outcome)) if how.form == "json" else completed("\n".join(outcome_lines(outcome)))
+    with contextlib.suppress(ReaderGone):  # what became of the run counts for more than a reader that is gone
+        deliver(text, how.path, folds=how.form != "json")
+    if how.report is not None:
+        try:
+            write(render(outcome_page(outcome, how.command)), how.report)
+        except BadInput as error:
+            say(f"note: {error.seen}; ovnswap history {word(outcome.journal)} --report FILE.html draws the page anew")
+    if outcome.error is not None:
+        raise outcome.error
+    if outcome.exit_code is not ExitCode.OK:
+        found = (*outcome.broken, *(outcome.end.problems if outcome.end is not None else ()))
+        end = "there was an outage" if outcome.end is None or found[0] in outcome.outages else "the end is not in order"
+        say(f"ovnswap: failed: every step was done, and {end}: {found[0]} -> ovnswap status")
+        context.exit(outcome.exit_code)
