@@ -14,7 +14,6 @@ from click.core import ParameterSource
 from harness import executors, tape
 from harness.cluster.spec import TODAY
 from harness.commands import rehearsing, twin
-from harness.commands.aloud import aloud
 from harness.commands.at_least import at_least_option, enough, seconds_of
 from harness.commands.help_text import RARELY
 from harness.commands.interrupts import BEGAN
@@ -31,6 +30,7 @@ from harness.commands.options import (
 from harness.commands.output import check_writable, say, write
 from harness.commands.plan_anew import again
 from harness.commands.programs import ARGUMENTS, RunsPrograms
+from harness.commands.rehearsing import aloud
 from harness.commands.run_options import typed
 from harness.commands.source import ClusterSource
 from harness.commands.textfiles import TextFiles, check_subject, saved_plan

@@ -1,17 +1,18 @@
-"""Runs a whole rehearsal for a command: shows its progress, prints the result, writes the files of ``--report``."""
+"""Runs a rehearsal for a command: shows its progress, prints the result, writes the files of ``--report``."""
 
 from __future__ import annotations
 
+import os
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import closing, contextmanager, nullcontext, suppress
 from dataclasses import replace
 from pathlib import Path
 
-from harness.cluster.recording import Recording
+from harness.cluster.recording import Kind, Recording
 from harness.commands import dask_cluster
 from harness.commands.at_least import enough
-from harness.commands.output import TELL_EVERY, deliver, make_directory, may_redraw, progress_console, put, say
+from harness.commands.output import TELL_EVERY, deliver, latest, make_directory, may_redraw, progress_console, put, say
 from harness.errors import BadInput, ExitCode
 from harness.procedures.plan import Plan
 from harness.rehearsal import single_run
@@ -21,8 +22,10 @@ from harness.rehearsal.statistics import Tally
 from harness.report import data
 from harness.report.rehearsal import TimeLeft, plans_words, progress_line, rehearsal_data, rehearsal_lines
 from harness.report.rehearsal_live import RehearsalLive
+from harness.runner.recorder import Recorder
 from harness.search import receipt, rehearse
 from harness.search.rehearse import STORIES, Rehearsal, Request, Show, Watcher, check_targets
+from harness.util.shell import clean
 from harness.util.signals import Halted, breakable, stopping
 
 DRAWN = 0.97
@@ -68,6 +71,35 @@ def run(
                 raise
             say(f"note: {error.seen}")
     return code
+
+
+class LiveEvents(Recorder):
+    """Prints each recorded event as a line with its time. ``stays``: whether the lines stay where the result follows:
+    on a terminal that can't redraw, or in a file that takes stdout and stderr."""
+
+    def __init__(self, show: Callable[[str], None], *, stays: bool = False) -> None:
+        super().__init__()
+        self._show = show
+        self.stays = stays
+
+    def happened(self, at: float, kind: Kind, words: str) -> None:
+        super().happened(at, kind, words)
+        self._show(f"{at:7.1f} s  {clean(words)}")
+
+
+@contextmanager
+def aloud(backend: str) -> Iterator[LiveEvents | None]:
+    """A recorder that shows events during a run: a terminal has one line with the latest, other outputs a line for
+    each. None for the simulator, whose runs take a moment."""
+    if backend == "sim":
+        yield None
+        return
+    with latest("the servers are started") as show:
+        try:
+            stays = show is None and os.path.sameopenfile(1, 2)
+        except OSError:  # stdout or stderr is closed
+            stays = False
+        yield LiveEvents(show or say, stays=stays)
 
 
 class _OnTerminal(Watcher):

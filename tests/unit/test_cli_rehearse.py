@@ -16,7 +16,7 @@ from typing import Any
 import pytest
 from support_cli import HEEDS_SIGNALS, ROOT, ovnswap
 
-from harness.commands.aloud import LiveEvents
+from harness.commands.rehearsing import LiveEvents
 from harness.errors import ExitCode
 from harness.search import determinism, receipt, worker_pool
 
