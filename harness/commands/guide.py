@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from dataclasses import replace as replace_fields
 from pathlib import Path
 
@@ -24,8 +24,9 @@ from harness.errors import NothingToDo, OvnswapError, PlanStale, Refused
 from harness.procedures.plan import Plan, safe_points
 from harness.procedures.wanted import Wanted
 from harness.procedures.ways_out import plan_for
-from harness.report.guidance import awaited, step_lines
-from harness.report.wording import short_subject
+from harness.report.plan_text import phases_of
+from harness.report.typed import typed_lines
+from harness.report.wording import margin, short_subject, typed_on
 from harness.runner import Runner
 from harness.steps import Step
 from harness.util.shell import clean
@@ -169,6 +170,37 @@ class _Walk:
             if not waits:
                 return True
             say(f"not done yet: {clean(waits)}")
+
+
+def awaited(step: Step, view: ClusterView, files: Callable[[str], NodeFiles]) -> str:
+    """What is still missing until ``step`` is done, by the same checks as a run has; "" if nothing is."""
+    waits = step.pending(view)
+    if waits is None and not step.idle(view, files):
+        waits = step.done_when(view)
+    return waits or ""
+
+
+def step_lines(plan: Plan, number: int, view: ClusterView) -> list[str]:
+    """The step as it is to be typed now: ``view`` is the cluster just before it."""
+    step, left = plan.steps[number - 1], plan.steps[number - 1 :]
+    phases = phases_of(plan.steps)
+    phase = phases[number - 1]
+    impact = replace(plan, steps=left).forecast(view)[0]
+    worst = ", ".join(f"{name} {margin(value)}" for name, value in impact.during.items())
+    commands = typed_lines((step,), view)
+    where = typed_on(step, next(iter(commands[0]), ""))
+    begins = number == 1 or phases[number - 2] is not phase
+    lines = ["", *([f"{phase.title.upper()}: {phase.purpose}"] if begins else [])]
+    lines += [f"step {number} of {len(plan.steps)}: {clean(step.title)}"]
+    problem = step.blocked(view)
+    if problem is not None:
+        lines.append(f"  NOT YET:   {clean(problem.seen)}" + (f" ({clean(problem.why)})" if problem.why else ""))
+    lines += [f"  type{f' on {where}' if where else ''}:"] if commands[0] else []
+    lines += [f"    {clean(command)}" for command in commands[0]]
+    lines += [f"  done when: {clean(step.done_when(view))}", f"  meanwhile: {worst} more servers may fail"]
+    undo = step.undo(view)
+    lines += [f"  take back: {clean(undo)}"] if undo != Step.undone else []
+    return [*lines, *([] if safe_points(plan.steps)[number - 1] else ["  DO NOT STOP after it: go on at once"])]
 
 
 add_verbs(guide, _options, _guide)
