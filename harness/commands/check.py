@@ -23,8 +23,8 @@ from harness.diagnosis.conditions import between, storage
 from harness.errors import ExitCode, OvnswapError, PlanStale, Refused
 from harness.procedures.plan import Plan
 from harness.procedures.wanted import Look, Wanted
-from harness.report.checklist import checklist
 from harness.report.durations import durations, spoken
+from harness.report.text import checklist
 from harness.report.wording import lowest_line
 from harness.search import receipt
 

@@ -30,10 +30,10 @@ from harness.executor import LabExecutor, Reply
 from harness.procedures.plan import Plan
 from harness.procedures.plan_diagnosis import label_of_others
 from harness.procedures.wanted import Wanted
-from harness.report.checklist import checklist
 from harness.report.durations import durations
 from harness.report.outcome import Outcome
 from harness.report.plan_text import plan_lines
+from harness.report.text import checklist
 from harness.runner.cluster_writes import ClusterWrites
 from harness.steps import Kick, Label, PauseRollout, Remove, Scale, SetEnv, SetMinReadySeconds, Unlabel
 

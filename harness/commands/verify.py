@@ -18,8 +18,8 @@ from harness.commands.past_runs import change_on, describe, looked_at, ways_on
 from harness.commands.same_cluster import completed
 from harness.errors import ExitCode
 from harness.procedures.ways_out import diagnose
-from harness.report.checklist import checklist
 from harness.report.overview import overview
+from harness.report.text import checklist
 from harness.runner.runner import CHANGES
 from harness.util.shell import word
 

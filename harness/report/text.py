@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import replace
 
-from harness.cluster import Database, NodeFiles, preflight
-from harness.cluster.preflight import Check
+from harness.cluster import Database, NodeFiles
+from harness.cluster.preflight import OK, REFUSED, WARN, Check
+from harness.procedures.plan import API_VERSION
+from harness.report import data
 from harness.report.folding import WIDTH
 from harness.report.overview import NodeRow, StatusReport
 from harness.report.wording import margin
@@ -50,7 +52,7 @@ def headline(found: StatusReport) -> list[str]:
     if first is None or first.id == UNTOLD:
         return [_safe(found), *_next(first)]
     seen = clean(f"{first.seen} ({first.why})" if first.why else first.seen)
-    if first.verdict != preflight.REFUSED:
+    if first.verdict != REFUSED:
         return [_safe(found), f"warning: {seen}", *_next(first)]
     word = "not for ovnswap" if first.id == "unsupported-mode" else "NOT safe to work"
     return [f"{word}: {seen}", *_next(first)]
@@ -134,8 +136,8 @@ def _node(row: NodeRow) -> tuple[str, ...]:
 
 
 def finding(check: Check) -> str:
-    """One line about something that is not as it should be."""
-    word = "problem" if check.verdict == preflight.REFUSED else "warning"
+    """One line about a check that is not ok."""
+    word = "problem" if check.verdict == REFUSED else "warning"
     return f"{word}  {check.id}  {_told(check)}"
 
 
@@ -207,19 +209,55 @@ def closing_lines(found: StatusReport, *, wide: bool = True) -> list[str]:
 
 
 def told_checks(checks: Sequence[Check]) -> Iterator[tuple[str, str, list[str]]]:
-    """(verdict, words, commands): refused checks first, each with its reason and the way out; then warnings; the fine
-    ones in one."""
-    for verdict, word in ((preflight.REFUSED, "REFUSED"), (preflight.WARN, "warn")):
+    """(verdict, words, commands): refused checks first, each with its reason and the way out; then warnings; then one
+    entry for all that are ok."""
+    for verdict, word in ((REFUSED, "REFUSED"), (WARN, "warn")):
         for check in (one for one in checks if one.verdict == verdict):
             yield verdict, f"{word} {check.id}: {_told(check)}", [*map(clean, check.commands)]
-    fine = dict.fromkeys(check.id for check in checks if check.verdict == preflight.OK)
+    fine = dict.fromkeys(check.id for check in checks if check.verdict == OK)
     if fine:
-        yield preflight.OK, f"ok {', '.join(fine)}", []
+        yield OK, f"ok {', '.join(fine)}", []
 
 
 def check_lines(checks: Sequence[Check]) -> list[str]:
     """:func:`told_checks` but for what is fine, each command on a line of its own."""
     lines = []
-    for _, words, commands in told_checks([one for one in checks if one.verdict != preflight.OK]):
+    for _, words, commands in told_checks([one for one in checks if one.verdict != OK]):
         lines += [f"check:   {words}", *(f"         {command}" for command in commands)]
     return lines
+
+
+# -- check and verify --------------------------------------------------------------------------------------------------
+
+_WORDS = {OK: "ok", REFUSED: "NO"}
+_ORDER = (REFUSED, WARN, OK)
+
+
+def checklist(
+    checks: Sequence[Check],
+    form: str | None = None,
+    told: Callable[[str], str] = str,
+    verdict: str = "",
+    todo: str = "",
+    *,
+    details: bool = False,
+) -> str:
+    """The ``verdict``, or else whether all is in order, and what comes next; then a line for each check, the refused
+    ones first, with its commands below it.
+
+    ``details``: reasons and commands also for checks that are ok. ``told`` rewrites each line, to complete its
+    commands. With the ``form`` json the result is plain data.
+    """
+    if form == "json":
+        words = {"ticket": verdict} if verdict else {}
+        checked = [one.as_dict() for one in checks]
+        return data.dump({"apiVersion": API_VERSION, "kind": "Verdict", **words, "checks": checked})
+    wrong = sum(check.verdict == REFUSED for check in checks)
+    lines = [verdict or ("in order" if not wrong else f"NOT in order: {wrong} to mend")]
+    lines += [*([told(f"next: {todo}")] if todo else []), ""]
+    for check in sorted(checks, key=lambda one: _ORDER.index(one.verdict)):
+        more = details or check.verdict != OK
+        word = _WORDS.get(check.verdict, check.verdict)
+        lines.append(f"{word:<5}{check.id:<12} {told(_told(check if more else replace(check, why='')))}")
+        lines += [f"{'':<5}{clean(command)}" for command in check.commands if more]
+    return "\n".join(lines)
