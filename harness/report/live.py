@@ -3,7 +3,10 @@
 from __future__ import annotations
 
 import time
+from abc import abstractmethod
 from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import AbstractContextManager
+from types import MappingProxyType
 from typing import Protocol
 
 from rich.console import Console, Group, RenderableType
@@ -22,35 +25,28 @@ BEFORE, AFTER = 2, 4
 STYLES = {"done": "green", "skipped": "dim", "failed": "bold red", "running": "bold", "to do": "dim"}
 
 
-class Reporter(Protocol):
-    """Shows the progress of a run. It never raises because output can't be written."""
+class Reporter(AbstractContextManager["Reporter"]):
+    """Shows the progress of a run, within a ``with`` block. It never raises because output can't be written."""
 
-    def __enter__(self) -> Reporter: ...
+    _margins: Mapping[str, int] = MappingProxyType({})
 
-    def __exit__(self, *error: object) -> None: ...
-
+    @abstractmethod
     def __call__(self, progress: Progress) -> None:
         """The runner did something."""
-
-    def margins(self, values: Mapping[str, int]) -> None:
-        """How many servers of each database may fail, as seen just now."""
-
-
-class PlainReporter:
-    """One line for each thing that happened."""
-
-    def __init__(self, say: Callable[[str], None]) -> None:
-        self._say = say
-        self._margins: Mapping[str, int] = {}
-
-    def __enter__(self) -> PlainReporter:
-        return self
 
     def __exit__(self, *error: object) -> None:
         return
 
     def margins(self, values: Mapping[str, int]) -> None:
+        """How many servers of each database may fail, as seen just now."""
         self._margins = dict(values)
+
+
+class PlainReporter(Reporter):
+    """One line for each thing that happened."""
+
+    def __init__(self, say: Callable[[str], None]) -> None:
+        self._say = say
 
     def __call__(self, progress: Progress) -> None:
         if progress.kind == "started" and progress.step.read_only:
@@ -64,7 +60,7 @@ class PlainReporter:
 
 
 class Outlook(Protocol):
-    """What a person wants to know of a run that its steps do not say; "" for what nobody knows."""
+    """What a person wants to know of a run besides its steps; each is "" if unknown."""
 
     writes: str
     """How long the writes of a client wait."""
@@ -76,7 +72,7 @@ class Outlook(Protocol):
         """Whether one may stop now, and where it would stop."""
 
 
-class LiveReporter:
+class LiveReporter(Reporter):
     """The steps around the one that runs, and below them what a tired person asks: what is awaited, what comes next,
     how long it still takes, whether one may stop. The clock goes on between two looks.
 
@@ -98,7 +94,6 @@ class LiveReporter:
         self._states = ["to do"] * len(self._titles)
         self._current = 0
         self._waiting = ""
-        self._margins: Mapping[str, int] = {}
         self._outlook = outlook
         self._seconds = seconds
         self._done_when = done_when
@@ -113,9 +108,6 @@ class LiveReporter:
 
     def __exit__(self, *error: object) -> None:
         self._live.stop()
-
-    def margins(self, values: Mapping[str, int]) -> None:
-        self._margins = dict(values)
 
     def __call__(self, progress: Progress) -> None:
         if progress.kind == "started":
