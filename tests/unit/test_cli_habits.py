@@ -13,7 +13,7 @@ from click.shell_completion import BashComplete
 from support_cli import LEAVER, PAGE, SIM, TEXT, complaint, ovnswap, process
 
 from harness.cli import COMMANDS, cli, complete_for_kubectl
-from harness.commands import asked, completion
+from harness.commands import completion, verbs
 from harness.commands.gate import _told_apart
 from harness.errors import ExitCode
 
@@ -70,7 +70,7 @@ def test_help_begins_with_two_examples_and_has_few_options(command: str) -> None
     assert len(examples) == 2
     assert sum(line.startswith("  -") for line in lines) <= 12
     for words in examples:
-        verb = [word for word in words[:2] if word in (*COMMANDS, *asked.VERBS, "show", "release")]
+        verb = [word for word in words[:2] if word in (*COMMANDS, *verbs.VERBS, "show", "release")]
         known = ovnswap(*verb, "--help" if words[0] == "lock" else "--help-all").stdout
         assert all(word in known for word in words if word.startswith("-"))
 
@@ -116,7 +116,7 @@ def test_the_plugin_is_called_as_it_is_typed(monkeypatch: pytest.MonkeyPatch) ->
     assert _called() == "ovnswap"
 
 
-@pytest.mark.parametrize("verb", asked.VERBS)
+@pytest.mark.parametrize("verb", verbs.VERBS)
 def test_a_verb_alone_is_answered_with_what_was_meant(verb: str) -> None:
     result = ovnswap(verb, "node 3", "cluster.txt")
     assert result.exit_code == ExitCode.USAGE
