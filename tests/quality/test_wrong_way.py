@@ -155,7 +155,7 @@ PLANTED = {
         rare.test_the_log_of_a_container_that_has_crashed_is_that_of_its_last_run,
     ),
     "a status of two servers believed": Planted(
-        "harness.evidence.wholeness:_losses",
+        "harness.evidence.statuses:_losses",
         'status.leader != "self"',
         "False",
         rare.test_a_leader_that_names_another_leader_is_made_of_two_statuses,

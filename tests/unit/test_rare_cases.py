@@ -16,7 +16,7 @@ from harness.cluster.view import PeerConnection
 from harness.diagnosis import diagnose, kubectl
 from harness.errors import BadInput
 from harness.evidence.sections import Asked
-from harness.evidence.wholeness import what_is_lost
+from harness.evidence.statuses import what_is_lost
 from harness.invariants import Property
 from harness.procedures.wanted import Wanted, make
 from harness.runner.executor_wrapper import ExecutorWrapper
