@@ -11,12 +11,12 @@ from harness.cluster import CENTRAL
 from harness.cluster.raft_status import classify_error
 from harness.collect import is_cluster_file
 from harness.errors import BadInput, Refused
-from harness.evidence import converted, details, tables
+from harness.evidence import details, tables
 from harness.evidence.between import Between, changes, troubles
 from harness.evidence.decorations import moment, time_before, undecorated
 from harness.evidence.listings import Listing, tables_of
 from harness.evidence.logs import LogLine, log_lines
-from harness.evidence.objects import Found, objects
+from harness.evidence.objects import Found, as_node, as_pod, objects
 from harness.evidence.sections import Asked, Section, asked, sections
 from harness.evidence.source import Source, Text
 from harness.evidence.statuses import Answer, OtherDatabase, StorageWords, answers
@@ -196,12 +196,12 @@ def _objects(found: Gathered, section: Section) -> tuple[list[PodRow], list[Node
         is_object = True
         kind = one.item["kind"]
         if kind == "Pod":
-            row = converted.pod(one)
+            row = as_pod(one)
             if row is not None:
                 pods.append(row)
                 found.releases.take_image(one.item)
         elif kind == "Node":
-            nodes.append(converted.node(one))
+            nodes.append(as_node(one))
         elif kind:
             found.objects.append(one)
         else:

@@ -8,9 +8,8 @@ from dataclasses import dataclass, replace
 from harness.cluster import CENTRAL, Fact, Node, Pod, Workload, deployed, kube_objects, placement
 from harness.cluster.addresses import host_of, is_ip, join_list, split_list
 from harness.errors import BadInput, Refused
-from harness.evidence import converted
 from harness.evidence.gathered import Gathered
-from harness.evidence.objects import Found
+from harness.evidence.objects import Found, as_workload
 from harness.evidence.sections import Section, asked
 from harness.evidence.source import Source
 from harness.steps.base import CONTROLLER, MONITOR
@@ -88,7 +87,7 @@ def node_ips(found: Gathered, namespace: str, given: Sequence[str] | None = None
         one.startswith(f"{CENTRAL}-") for one in servers
     ):
         raise deployed.hosted(namespace)
-    if item is not None and (one := converted.workload(item)) is not None and one.env.get("NODE_IPS"):
+    if item is not None and (one := as_workload(item)) is not None and one.env.get("NODE_IPS"):
         return split_list(one.env["NODE_IPS"])
     for before, after in zip(found.node_ips, found.node_ips[1:], strict=False):
         if before[1] != after[1] and before[0].name != after[0].name:
@@ -111,7 +110,7 @@ def workloads(
     seen: dict[str, Workload] = {}
     for one in found.objects:
         if (one.item.get("metadata") or {}).get("namespace", namespace) == namespace and one.item["kind"] != "List":
-            workload = converted.workload(one)
+            workload = as_workload(one)
             if workload is not None:
                 seen[workload.name] = workload
     clients = [workload for name, workload in seen.items() if name not in (CENTRAL, MONITOR)]

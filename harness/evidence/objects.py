@@ -9,12 +9,17 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
 from dataclasses import dataclass, replace
 from typing import Any
 
-from harness.cluster import CENTRAL
+from harness.cluster import CENTRAL, Workload, kube_objects
+from harness.cluster.addresses import is_ip
+from harness.cluster.object_names import is_label, is_object_name
 from harness.evidence.sections import Section
 from harness.evidence.source import Source
+from harness.evidence.tables import NodeRow, PodRow
+from harness.steps.base import MONITOR
 
 Object = Mapping[str, Any]
 
@@ -24,6 +29,7 @@ _WITH_TEMPLATE = ("Deployment", "DaemonSet", "StatefulSet", "ReplicaSet")
 LARGEST_YAML = 64 * 1024 * 1024
 """Characters; decoding them takes a minute."""
 
+_SAVE = "save what kubectl prints into a file: kubectl get ... -o json >FILE"
 _DECODER = json.JSONDecoder()
 _LIST = re.compile(
     r'\{\s*(?:"(?:apiVersion|kind)":\s*"(?P<first>[^"]*)",\s*|"metadata":\s*\{[^{}]*\},\s*)*"items":\s*\[', re.ASCII
@@ -84,8 +90,7 @@ def _of_json(section: Section) -> Iterator[Found]:
         except (ValueError, RecursionError) as error:
             line = section.line + text.count("\n", 0, max(getattr(error, "pos", 0), position))
             seen = "the JSON text is damaged, or ends too early"
-            todo = "save what kubectl prints into a file: kubectl get ... -o json >FILE"
-            raise section.source(line).refused(seen, todo=todo) from None
+            raise section.source(line).refused(seen, todo=_SAVE) from None
 
 
 def _decoded(text: str, start: int) -> Iterator[tuple[Any, int, int]]:
@@ -111,18 +116,17 @@ def _decoded(text: str, start: int) -> Iterator[tuple[Any, int, int]]:
 
 
 def _relevant(item: Any, source: Source, *, listed: bool) -> Iterator[Found]:
-    """``item``, if it may tell of the cluster."""
-    if isinstance(item, dict):
+    """``item``, if it may tell of the cluster. Raises BadInput for what is a pod, a node or a workload by its content,
+    and has another kind."""
+    if not isinstance(item, dict):
+        return
+    if item.get("kind") not in KINDS and item.get("apiVersion", "v1") in ("v1", "apps/v1"):
         _check_kind(item, source)
-        if item.get("kind") in KINDS or "serverVersion" in item:
-            yield Found(source, {"kind": "", **item}, listed)
+    if item.get("kind") in KINDS or "serverVersion" in item:
+        yield Found(source, {"kind": "", **item}, listed)
 
 
 def _check_kind(item: Object, source: Source) -> None:
-    """Raises BadInput where an object that would matter has a kind that it can't have: by what is in it it is a pod, a
-    node, or what has a template of pods."""
-    if item.get("kind") in KINDS or item.get("apiVersion", "v1") not in ("v1", "apps/v1"):
-        return
     spec, status = item.get("spec"), item.get("status")
     if isinstance(status, dict) and "nodeInfo" in status:
         kinds: tuple[str, ...] = ("Node",)
@@ -226,3 +230,77 @@ def _split(text: str, line: int) -> Iterator[tuple[int, str, bool]]:
         line, counted = line + text.count("\n", counted, start), start
         prefix = re.compile(rf"^{indent}  ", re.M)
         yield line, prefix.sub("", f"{indent}  {text[start + len(indent) + 2 : end]}"), True
+
+
+# -- as the rows that tables give, so that both are combined in the same way -------------------------------------------
+
+
+def as_pod(found: Found) -> PodRow | None:
+    """The pod, with times in seconds since 1970; None if it has nothing to do with ovn-central."""
+    with _complete(found) as item:
+        name, spec = str(item["metadata"]["name"]), item["spec"]
+        variables = (e.get("name") for c in spec["containers"] for e in c.get("env") or [])
+        is_ours = (item["metadata"].get("labels") or {}).get("app") in (CENTRAL, MONITOR)
+        if not is_ours and not any(one in ("NODE_IPS", "OVN_DB_IPS") for one in variables):
+            return None
+        container = CENTRAL if name.startswith(f"{CENTRAL}-") else kube_objects.container_with(spec, "OVN_DB_IPS")
+        one = kube_objects.pod(item, container, 0.0)
+    _check_names(found.source, {"pod": one.name or None, "node": one.node or ""}, one.address)
+    return PodRow(found.source, str(item["metadata"].get("namespace", "")), one, None, since_1970=True)
+
+
+def as_node(found: Found) -> NodeRow:
+    """The node, with all its internal addresses."""
+    with _complete(found) as item:
+        one = kube_objects.node(item, ())
+        internal = [a["address"] for a in item["status"].get("addresses") or [] if a["type"] == "InternalIP"]
+        version = str(item["status"]["nodeInfo"]["kubeletVersion"]).removeprefix("v").split(".")
+        release = int(version[0]), int(version[1])
+        if kube_objects.condition(item, "Ready") is None:
+            raise KeyError("Ready")
+    for address in internal or [None]:
+        _check_names(found.source, {"node": one.name or None}, address)
+    wrong = next((f"{key}={value}" for key, value in one.labels.items() if not is_label(key, str(value))), None)
+    if wrong is not None:
+        raise found.source.refused(f"{wrong!r} is no label", todo=_SAVE)
+    return NodeRow(found.source, one, True, release, None, tuple(internal))
+
+
+def as_workload(found: Found) -> Workload | None:
+    """The workload, if it is ovn-central, connects to it or watches it."""
+    with _complete(found) as item:
+        template = item["spec"]["template"]["spec"]
+        name = str(item["metadata"]["name"])
+        has_addresses = any(e["name"] == "OVN_DB_IPS" for c in template["containers"] for e in c.get("env") or [])
+        if name not in (CENTRAL, MONITOR) and not has_addresses:
+            return None
+        container = CENTRAL if name == CENTRAL else kube_objects.container_with(template, "OVN_DB_IPS")
+        one = kube_objects.workload(str(item["kind"]), item, container)
+    _check_names(found.source, {"workload": one.name or None}, None)
+    for variable in ("NODE_IPS", "OVN_DB_IPS"):
+        wrong = [part for part in one.env.get(variable, "").split(",") if part.strip() and not is_ip(part.strip())]
+        if wrong and one.kind != "StatefulSet":
+            raise found.source.refused(f"{variable} has {wrong[0]!r}, which is no IP address", todo=_SAVE)
+    return one
+
+
+@contextmanager
+def _complete(found: Found) -> Iterator[Object]:
+    """The object, for a block that reads it. Raises :class:`BadInput` if it lacks what every object of its kind has."""
+    kind = found.item["kind"]
+    try:
+        yield found.item
+    except KeyError as error:
+        raise found.source.refused(f"this {kind} has no {error.args[0]!r}, as each has", todo=_SAVE) from None
+    except (LookupError, TypeError, AttributeError, ValueError):
+        seen = f"this {kind} has a value of another type than kubectl writes, such as text for a number"
+        raise found.source.refused(seen, todo=_SAVE) from None
+
+
+def _check_names(source: Source, names: Mapping[str, Any], address: str | None) -> None:
+    """Raises BadInput for names that must not get into a command. A pod that is not scheduled has "" as its node."""
+    for kind, name in names.items():
+        if name != "" and not (isinstance(name, str) and is_object_name(name)):
+            raise source.refused(f"{name!r} is no {kind} name", todo=_SAVE)
+    if address is not None and not is_ip(address):
+        raise source.refused(f"{address!r} is no IP address", todo=_SAVE)
