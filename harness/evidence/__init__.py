@@ -17,7 +17,7 @@ from harness.errors import BadInput
 from harness.evidence.clusters import check_one_cluster
 from harness.evidence.combine import KnownCluster, Unread, combined
 from harness.evidence.gathered import gather
-from harness.evidence.source import Text
+from harness.evidence.sections import Text
 
 __all__ = ["KnownCluster", "Text", "Unread", "read_cluster"]
 

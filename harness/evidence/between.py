@@ -8,8 +8,7 @@ from typing import NamedTuple
 
 from harness.evidence.effects import ALL, BOTH, NODES, NOTHING, SERVERS, Parts, databases, effects
 from harness.evidence.logs import is_told
-from harness.evidence.sections import Section
-from harness.evidence.source import Source
+from harness.evidence.sections import Section, Source
 from harness.shell.tools import begins
 
 _RESULT = re.compile(

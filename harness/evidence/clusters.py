@@ -7,7 +7,7 @@ from typing import NamedTuple
 
 from harness.cluster.addresses import host_of, is_ip, join_list
 from harness.evidence.gathered import Gathered
-from harness.evidence.source import Source
+from harness.evidence.sections import Source
 
 MOST_SHOWN = 3
 """Addresses that a message names of each cluster."""

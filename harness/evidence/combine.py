@@ -26,7 +26,7 @@ from harness.evidence.installation import (
 from harness.evidence.listings import chosen, completed, rows_of
 from harness.evidence.members import Place, storage_untold
 from harness.evidence.remarks import worth
-from harness.evidence.source import Source
+from harness.evidence.sections import Source
 from harness.evidence.tables import NODES, NodeRow, PodRow, pods_command
 from harness.steps.lines import every_status
 

@@ -9,8 +9,7 @@ from typing import Any
 
 from harness.cluster import CENTRAL
 from harness.cluster.addresses import is_ip, split_list
-from harness.evidence.sections import Asked, Section
-from harness.evidence.source import Source
+from harness.evidence.sections import Asked, Section, Source
 
 # -- NODE_IPS --------------------------------------------------------------------------------------------------------
 

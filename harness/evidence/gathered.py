@@ -17,8 +17,7 @@ from harness.evidence.decorations import moment, time_before, undecorated
 from harness.evidence.listings import Listing, tables_of
 from harness.evidence.logs import LogLine, log_lines
 from harness.evidence.objects import Found, as_node, as_pod, objects
-from harness.evidence.sections import Asked, Section, asked, sections
-from harness.evidence.source import Source, Text
+from harness.evidence.sections import Asked, Section, Source, Text, asked, sections
 from harness.evidence.statuses import Answer, OtherDatabase, StorageWords, answers
 from harness.evidence.tables import NodeRow, PodRow, WorkloadRow
 from harness.util.terminal_text import plain

@@ -10,8 +10,7 @@ from harness.cluster.addresses import host_of, is_ip, join_list, split_list
 from harness.errors import BadInput, Refused
 from harness.evidence.gathered import Gathered
 from harness.evidence.objects import Found, as_workload
-from harness.evidence.sections import Section, asked
-from harness.evidence.source import Source
+from harness.evidence.sections import Section, Source, asked
 from harness.steps.base import CONTROLLER, MONITOR
 
 LABEL = ("kube-ovn/role", "master")

@@ -8,7 +8,7 @@ from typing import Generic, TypeVar
 
 from harness.cluster import CENTRAL
 from harness.errors import BadInput
-from harness.evidence.source import Source
+from harness.evidence.sections import Source
 from harness.evidence.tables import NodeRow, PodRow
 
 Row = TypeVar("Row", bound=PodRow | NodeRow)

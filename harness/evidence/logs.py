@@ -6,8 +6,7 @@ import re
 from collections.abc import Iterator
 from dataclasses import dataclass
 
-from harness.evidence.sections import Section
-from harness.evidence.source import Source
+from harness.evidence.sections import Section, Source
 
 
 @dataclass(frozen=True, slots=True)

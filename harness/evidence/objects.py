@@ -16,8 +16,7 @@ from typing import Any
 from harness.cluster import CENTRAL, Workload, kube_objects
 from harness.cluster.addresses import is_ip
 from harness.cluster.object_names import is_label, is_object_name
-from harness.evidence.sections import Section
-from harness.evidence.source import Source
+from harness.evidence.sections import Section, Source
 from harness.evidence.tables import NodeRow, PodRow
 from harness.steps.base import MONITOR
 

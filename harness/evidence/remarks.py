@@ -12,7 +12,7 @@ from harness.cluster.statements import Moment
 from harness.evidence.between import Between
 from harness.evidence.effects import NODES, NOTHING, PODS
 from harness.evidence.gathered import Gathered
-from harness.evidence.source import Source
+from harness.evidence.sections import Source
 from harness.evidence.statuses import Answer
 
 LONGEST = 160

@@ -1,4 +1,4 @@
-"""Divides a terminal's log into commands and their outputs.
+"""Divides a terminal's log into commands and their outputs, and names the place of each fact in it.
 
 A text without commands is one part: what it contains is recognised by its content, never by the command alone.
 """
@@ -11,8 +11,9 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 
 from harness.cluster import Database
+from harness.cluster.statements import Moment
+from harness.errors import BadInput
 from harness.evidence.decorations import bare
-from harness.evidence.source import Source, Text
 from harness.shell import kubectl
 from harness.shell.prompts import typed
 from harness.util.terminal_text import plain
@@ -20,6 +21,38 @@ from harness.util.terminal_text import plain
 _ASKED = re.compile(r"status OVN_(?:North|South)bound$")
 """The end of a command that asks a server."""
 _CLOSING = {"{": "}", "[": "]"}
+
+
+@dataclass(frozen=True, slots=True)
+class Text:
+    """One text as somebody gave it. ``name`` is the file's name, for messages."""
+
+    name: str
+    content: str
+
+
+@dataclass(frozen=True, slots=True)
+class Source:
+    """Where a fact stands. ``at`` is in seconds since 1970, None if unknown; ``command`` printed the text, "" if
+    unknown; ``output`` is the line at which its output begins."""
+
+    name: str
+    line: int
+    command: str = ""
+    at: float | None = None
+    output: int = 0
+
+    @property
+    def moment(self) -> Moment:
+        """When it was printed. What one command prints is of one moment."""
+        return Moment(self.at, self.name, self.output)
+
+    def __str__(self) -> str:
+        return f"{self.name}, line {self.line}"
+
+    def refused(self, seen: str, *, why: str = "", todo: str = "") -> BadInput:
+        """An error for unusable content at this place."""
+        return BadInput(f"{self}: {seen}", why=why, todo=todo)
 
 
 @dataclass(frozen=True, slots=True)
@@ -116,7 +149,7 @@ _FORMAL = ("container", "context", "kubeconfig", "output", "selector")
 _POD = re.compile(r"(?<![a-z0-9.-])ovn-central-[a-z0-9.-]+")
 """Also in the path of its log on the node."""
 _CLIENTS = ("kubectl", "kubecolor", "k", "oc", "helm")
-"""They answer for the cluster, wherever they are typed."""
+"""Programs that answer for the cluster, on whatever host they are typed."""
 _ENDS = ("|", "||", "&&", ";", ">", ">>", "2>&1")
 
 

@@ -12,8 +12,7 @@ from harness.cluster.raft_status import ErrorKind, StatusError, begins_line, cla
 from harness.errors import BadInput
 from harness.evidence.decorations import undecorated
 from harness.evidence.effects import databases
-from harness.evidence.sections import Asked, Section, asked
-from harness.evidence.source import Source
+from harness.evidence.sections import Asked, Section, Source, asked
 
 WHOLE = "paste the whole status, from its first line to its last"
 _NAME = re.compile(r"Name: [A-Za-z0-9_]+")

@@ -14,8 +14,7 @@ from itertools import takewhile
 from harness.cluster import CENTRAL, Node, Pod, Versions
 from harness.cluster.addresses import is_ip
 from harness.cluster.object_names import is_label, is_namespace, is_object_name
-from harness.evidence.sections import Section
-from harness.evidence.source import Source
+from harness.evidence.sections import Section, Source
 
 NODES = "kubectl get node -o wide --show-labels"
 FURTHEST = 40
