@@ -14,9 +14,8 @@ from dataclasses import replace
 
 from harness.collect import made_at
 from harness.errors import BadInput
-from harness.evidence.clusters import check_one_cluster
 from harness.evidence.combine import KnownCluster, Unread, combined
-from harness.evidence.gathered import gather
+from harness.evidence.gathered import check_one_cluster, gather
 from harness.evidence.sections import Text
 
 __all__ = ["KnownCluster", "Text", "Unread", "read_cluster"]

@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
-from typing import TypeVar
+from typing import NamedTuple, TypeVar
 
 from harness.cluster import CENTRAL
+from harness.cluster.addresses import host_of, is_ip, join_list
 from harness.cluster.raft_status import classify_error
 from harness.collect import is_cluster_file
 from harness.errors import BadInput, Refused
@@ -66,7 +67,8 @@ class Gathered:
     errors: list[tuple[Source, str]] = field(default_factory=list)
     """Errors that are alone in a text, so that their server is unknown."""
     strangers: list[tuple[str, BadInput]] = field(default_factory=list)
-    """Names of texts that have nothing about the cluster, with what is to be said if the others tell too little."""
+    """Names of texts that have nothing about the cluster, each with the error for the case that the other texts tell
+    too little."""
     logs: list[LogLine] = field(default_factory=list)
     namespaces: list[str] = field(default_factory=list)
     """Namespaces in commands about ovn-central."""
@@ -225,3 +227,68 @@ def _only_error(text: Text) -> tuple[Source, str]:
     first = next((line.strip() for line in shown.split("\n") if line.strip()), "")
     begins = f": it begins with {first[:80]!r}" if first else ": it is empty"
     raise BadInput(f"{text.name} has nothing that tells of the cluster{begins}", todo=PASTE)
+
+
+# -- whether all texts are of one cluster ------------------------------------------------------------------------------
+
+MOST_SHOWN = 3
+"""Addresses that a message names of each cluster."""
+
+
+class _Part(NamedTuple):
+    """One output: ``marks`` are the addresses, ids and names in it."""
+
+    source: Source
+    what: str
+    marks: frozenset[str]
+
+    @property
+    def addresses(self) -> tuple[str, ...]:
+        return tuple(sorted(filter(is_ip, self.marks)))
+
+
+def check_one_cluster(texts: Iterable[Gathered]) -> None:
+    """Raises :class:`BadInput` if the outputs fall into groups that share no address, id or name. Two groups count as
+    two clusters only if both have addresses of one family, or both a status: a node may have two families, and a
+    database has one."""
+    groups: list[list[_Part]] = []
+    for part in (part for found in texts for part in _outputs(found)):
+        same = [group for group in groups if any(part.marks & other.marks for other in group)]
+        groups = [group for group in groups if group not in same]
+        groups.append([*(one for group in same for one in group), part])
+    groups.sort(key=lambda group: (group[0].source.name, group[0].source.line))
+    for number, group in enumerate(groups):
+        for other in groups[number + 1 :]:
+            if _kinds(group) & _kinds(other):
+                raise other[0].source.refused(
+                    f"{_told(other[0])}, and {_told(group[0])} at {group[0].source}: these are two clusters",
+                    why="the texts share no address, id or name",
+                    todo="give the texts of one cluster. If it is one, add what connects them: "
+                    "kubectl get node -o wide, and kubectl -n kube-system get pod -o wide",
+                )
+
+
+def _outputs(found: Gathered) -> Iterator[_Part]:
+    for answer in found.answers:
+        if (status := answer.status) is not None:
+            hosts = [host_of(entry.address) for entry in status.servers]
+            marks = {host_of(status.address), *hosts, status.cluster_id or status.server_id, answer.pod}
+            yield _Part(answer.source, f"the {answer.database} status", frozenset(marks - {""}))
+    for pods in found.pods:
+        named = {name for row in pods.rows for name in (row.pod.name, row.pod.node, row.pod.address) if name}
+        yield _Part(pods.source, "the pod listing", frozenset(named))
+    for nodes in found.nodes:
+        if nodes.is_all and "|" not in nodes.source.command:
+            named = {name for row in nodes.rows for name in (row.node.name, row.node.address, *row.addresses) if name}
+            yield _Part(nodes.source, "the node listing", frozenset(named))
+
+
+def _kinds(group: list[_Part]) -> set[str]:
+    """The families of the group's addresses, and "status" if it has a status with addresses."""
+    families = {"IPv6" if ":" in address else "IPv4" for part in group for address in part.addresses}
+    return families | {"status" for part in group if part.what.endswith("status") and part.addresses}
+
+
+def _told(part: _Part) -> str:
+    addresses = part.addresses
+    return f"{part.what} has {join_list(addresses[:MOST_SHOWN])}{', ...' * (len(addresses) > MOST_SHOWN)}"
