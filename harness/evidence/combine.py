@@ -24,7 +24,7 @@ from harness.evidence.installation import (
     workloads,
 )
 from harness.evidence.listings import chosen, completed, rows_of
-from harness.evidence.members import Place, storage_untold
+from harness.evidence.members import Place
 from harness.evidence.remarks import worth
 from harness.evidence.sections import Source
 from harness.evidence.tables import NODES, NodeRow, PodRow, pods_command
@@ -63,7 +63,12 @@ def combined(
     where = _namespace(found, namespace)
     check_scale(found, where)
     if partly and not found.pods and all(answer.status is None for answer in found.answers):
-        _only_errors(found, where)
+        said = [(one.source, one.error, one.database) for one in found.answers]
+        said += [(source, words, Database.NB) for source, words in found.errors]
+        for source, words, database in said[:1]:  # nothing is known but what a server said in place of its status
+            why = "none of its databases is clustered" if has_no_cluster(words) else ""
+            todo = f"ask every server: {every_status(database, where)}"
+            raise source.refused(f"the server answered: {words}", why=why, todo=todo)
     listed = _pods(found, where, partly and bool(found.answers))
     rows = rows_of(chosen(found.nodes, "node listing", f"paste one listing: {NODES}"))
     addresses = node_ips(found, where, given)
@@ -91,7 +96,7 @@ def combined(
         Fact.KUBERNETES: found.releases.kubernetes is not None or release >= COST_SINCE,
         Fact.READY_SINCE: all(row.since_1970 for row in listed),
         Fact.NODES: any(listing.is_all for listing in found.nodes) and not without,
-        Fact.STORAGE: not any(storage_untold(report) for report in reports),
+        Fact.STORAGE: all(one.status.storage is not None for one in reports if one.status is not None),
         **dict.fromkeys(told.known, True),
     }
     known[Fact.LABELLED] = all(row.labels_known for row in rows) and all(map(known.get, (Fact.LABEL, Fact.NODES)))
@@ -216,8 +221,8 @@ def _hosts(listed: Sequence[PodRow], rows: Sequence[NodeRow]) -> tuple[tuple[Nod
 
 
 def _everyone(hosts: Sequence[Node], rows: Sequence[NodeRow], listed: tuple[str, ...]) -> tuple[Node, ...]:
-    """The nodes of the pods that no listing has, then the nodes that are listed with an address, in the listing's
-    order, in which a real cluster gives them, too."""
+    """All nodes: first the nodes of pods that no listing has, then the listed nodes that have an address. These keep
+    the listing's order, which a real cluster has too."""
     by_name = {row.node.name: row for row in rows}
     found = []
     for host in hosts:
@@ -256,17 +261,6 @@ _OWN = "ovn-central uses the node's own address"
 
 
 # -- servers ---------------------------------------------------------------------------------------------------------
-
-
-def _only_errors(found: Gathered, namespace: str) -> None:
-    """Raises :class:`BadInput` with what a server said in place of its status, where nothing else is known."""
-    said = [(one.source, one.error, one.database) for one in found.answers]
-    said += [(source, words, Database.NB) for source, words in found.errors]
-    if said:
-        source, words, database = said[0]
-        why = "none of its databases is clustered" if has_no_cluster(words) else ""
-        todo = f"ask every server: {every_status(database, namespace)}"
-        raise source.refused(f"the server answered: {words}", why=why, todo=todo)
 
 
 def _reports(
@@ -325,9 +319,8 @@ def _complete(reports: Sequence[Report], listed: Sequence[PodRow], nodes: Sequen
         for pod in central:
             if not pod.active and pod.node and not pod.address:
                 seen = f"{pod.name} on {pod.node} is {pod.reason}, and the member {host_of(status.address)} has no pod"
-                raise BadInput(
-                    seen, why=f"no text tells the address of {pod.node}", todo=f"add what this prints: {NODES}"
-                )
+                why = f"no text tells the address of {pod.node}"
+                raise BadInput(seen, why=why, todo=f"add what this prints: {NODES}")
         answers = "its leader hears from it" if not status.is_leader else "others follow it"
         raise BadInput(
             f"no line of an ovn-central pod has {host_of(status.address)}, but there is a {report.database} server: "
@@ -363,8 +356,8 @@ def _unread(
     without: Sequence[NodeRow],
     earlier: Sequence[Between],
 ) -> Iterator[Unread]:
-    """What nothing was made of, and what was ``earlier`` than the last look; ``without`` are nodes that have no
-    address."""
+    """The lines that were not used, and those that are ``earlier`` than the last look. ``without`` are nodes that have
+    no address."""
     for other in found.others:
         yield Unread(other.source.name, other.source.line, other.name, "left out, as ovn-central has no such database")
     for name, error in found.strangers:
@@ -387,8 +380,8 @@ def _unread(
 
 
 def _assumed(view: ClusterView, found: Gathered) -> Iterator[str]:
-    """What a plan takes for true without anybody having seen it, in few lines. Labels, directories and releases are no
-    part of it: where they are not known, a plan's commands look them up, or are right for all."""
+    """What a plan assumes though no text shows it, in few lines. Labels, directories and releases are not among them:
+    where these are unknown, a plan's commands look them up, or are right for all."""
     listed = join_list(view.node_ips)
     if not listed:
         pass  # only of a server that is joining anything is known

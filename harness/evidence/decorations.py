@@ -32,7 +32,7 @@ _OF_ALL = tuple(
 )
 """What stands in front of each line of a text, or of none."""
 SAMPLE = 60
-"""Lines that tell whether all lines have one."""
+"""Lines that are looked at to tell whether all lines have the same decoration."""
 MOST = 4
 """Decorations that a line may have one behind another, as ``> - `` has two."""
 
@@ -61,7 +61,8 @@ def bare(text: str) -> str:
 
 
 def undecorated(line: str, is_known: Callable[[str], bool]) -> str:
-    """``line`` from where it is something that is known; the whole line, stripped, if it is so nowhere."""
+    """``line`` without as many decorations as it takes until ``is_known`` accepts it; the whole line, stripped, if it
+    never does."""
     whole = rest = line.strip()
     for _ in range(MOST + 1):
         if is_known(rest):

@@ -193,7 +193,7 @@ def _helm(program: str, *rest: str) -> Parts:
 
 
 def _script(program: str, *rest: str) -> Parts:
-    """It does what is written elsewhere."""
+    """A script may have changed anything, unless it only sets up the shell."""
     sets_up_shell = program in ("source", ".") and re.search(
         r"rc$|profile|completion|activate$|\.?env$", " ".join(rest)
     )

@@ -82,9 +82,8 @@ def node_ips(found: Gathered, namespace: str, given: Sequence[str] | None = None
         return tuple(given)
     item = central(found, namespace)
     servers = [host_of(one.status.address) for one in found.answers if one.status is not None]
-    if (item is not None and item.item["kind"] == "StatefulSet") or any(
-        one.startswith(f"{CENTRAL}-") for one in servers
-    ):
+    is_stateful = item is not None and item.item["kind"] == "StatefulSet"
+    if is_stateful or any(one.startswith(f"{CENTRAL}-") for one in servers):
         raise deployed.hosted(namespace)
     if item is not None and (one := as_workload(item)) is not None and one.env.get("NODE_IPS"):
         return split_list(one.env["NODE_IPS"])

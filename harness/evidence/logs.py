@@ -79,7 +79,7 @@ _MEANINGS = (
         "LEADER",
     ),
 )
-"""What a line contains, what it means, and the finding. What says more stands first."""
+"""Words in a line, their meaning, and the id of the finding; the most telling first."""
 _LOGGED = re.compile(
     r"\|(?:EMER|ERR|WARN|INFO|DBG)\||\bovsdb-\w+: |\.go:[0-9]+\]|^detected |ERROR! host ip |: Parsing raft |"
     r"^(?:ovn db file|conflicting live|failed to get live) "

@@ -28,7 +28,7 @@ class Place:
 
 def reports(answers: Sequence[Answer], place: Place) -> tuple[Report, ...]:
     """One report for each server, as :func:`settled` has it: also for servers that were not asked, if others hear from
-    them. An error of which nothing tells whose it is has none.
+    them. An error of an unknown server gets no report.
 
     Raises :class:`harness.errors.BadInput` if two answers contradict each other and it is unknown which is newer.
     """
@@ -50,10 +50,11 @@ def with_storage(
     reports: Sequence[Report], storage: Sequence[StorageWords], answers: Sequence[Answer], place: Place
 ) -> tuple[Report, ...]:
     """``reports`` with the storage status of servers that were asked for it separately, unless one of their ``answers``
-    tells it and is newer. A server with damaged storage of which nothing else is known gets a report of its own.
+    has a newer one. A server of which only damaged storage is known gets a report of its own.
 
-    Where nothing tells the server, it is the leader: ``kubectl ko`` asks the pod with its label. As that may have
-    been another pod then, only the same check makes up for a damage."""
+    A storage status that names no server is the leader's, as ``kubectl ko`` asks the pod with the leader's label. The
+    leader may have changed since, so only a later check of the same kind clears a damage.
+    """
     leaders = {one.database: one.node for one in reports if one.status is not None and one.status.is_leader}
     words: dict[tuple[Database, str], StorageWords] = {}
     for one in storage:
@@ -82,8 +83,3 @@ def with_storage(
 
 def _is_later(one: Answer | StorageWords, other: StorageWords) -> bool:
     return other.source.moment.order(one.source.moment) > 0
-
-
-def storage_untold(report: Report) -> bool:
-    """Whether a server answered but the state of its storage is unknown: ``cluster/status`` does not show it."""
-    return report.status is not None and report.status.storage is None

@@ -1,4 +1,4 @@
-"""What the lines between the looks at a cluster leave of their worth."""
+"""Which changes and faults between the looks at a cluster make these looks out of date."""
 
 from __future__ import annotations
 
@@ -20,15 +20,15 @@ LONGEST = 160
 
 
 class Worth(NamedTuple):
-    """``remarks`` lower what the looks are worth; ``earlier`` is what later looks have followed."""
+    """``remarks``: lines that no later look has settled; ``earlier``: lines that a later look has settled."""
 
     remarks: tuple[Remark, ...]
     earlier: tuple[Between, ...]
 
 
 def worth(found: Gathered, nodes: Sequence[Node], pods: Sequence[Pod], overruled: Iterable[Answer]) -> Worth:
-    """What ``found`` has between its looks, as far as it is about the databases, ``nodes`` or ``pods``. Findings tell
-    why a pod that is not Ready does not answer. ``overruled``: errors of servers that their leader has heard since."""
+    """Sorts the changes and faults in ``found`` that are about the databases, ``nodes`` or ``pods``. Errors of pods
+    that are not Ready are left to the findings. ``overruled``: errors of servers that their leader has heard since."""
     looks = {db.value: [one.source for one in found.answers if one.database is db and one.status] for db in DATABASES}
     looks |= {PODS: [one.source for one in found.pods], NODES: [one.source for one in found.nodes]}
     silent = {pod.name for pod in pods if not pod.ready}
