@@ -17,7 +17,7 @@ from harness.errors import BadInput
 from harness.procedures.plan import API_VERSION
 from harness.report import data
 from harness.report.folding import wrapped
-from harness.util.page_sections import page_sections
+from harness.util.shipped import page_sections
 
 
 @dataclass(frozen=True, slots=True)

@@ -10,7 +10,7 @@ from pathlib import Path
 
 from harness.collect import is_cluster_file
 from harness.errors import BadInput
-from harness.util.text_encoding import decoded_ascii
+from harness.util.terminal_text import decoded_ascii
 
 LARGEST = 256 * 1024 * 1024
 """Bytes: about as much as 30,000 pods need in JSON. A larger file is most likely the wrong one."""

@@ -10,7 +10,7 @@ from typing import TypeVar
 from harness.cluster import CENTRAL, ClusterView
 from harness.runbook import Runbook
 from harness.steps import SetEnv, Step
-from harness.util.page_sections import page_sections
+from harness.util.shipped import page_sections
 
 S = TypeVar("S", bound=Step)
 

@@ -12,7 +12,7 @@ from pathlib import Path
 from harness.errors import BadInput
 from harness.runbook.wrappers import script_in
 from harness.shell import grammar
-from harness.util.text_encoding import decoded
+from harness.util.terminal_text import decoded
 
 LONGEST = 1024 * 1024
 """Bytes of a runbook: the page has ten thousand, so whoever names something bigger has named the wrong file."""

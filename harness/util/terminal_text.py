@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import html
 import re
+from codecs import BOM_UTF8, BOM_UTF16_BE, BOM_UTF16_LE
 
 
 def printable(text: str) -> str:
@@ -134,3 +135,33 @@ def _moved(row: list[str], column: int, final: str, numbers: str) -> int:
         column = max(count, 1) - 1
         row += [" "] * (column - len(row))
     return column
+
+
+# -- the encodings in which people's shells and editors save -----------------------------------------------------------
+
+
+def decoded(data: bytes) -> str:
+    """UTF-8 with or without a byte order mark, or UTF-16 with one: what ``>`` writes in Windows PowerShell (its
+    documentation, about_Character_Encoding). Raises UnicodeDecodeError for anything else."""
+    return data.decode("utf-16" if data.startswith((BOM_UTF16_LE, BOM_UTF16_BE)) else "utf-8-sig")
+
+
+def decoded_ascii(data: bytes) -> str:
+    """Text of which only ASCII matters, such as a cluster's names, addresses and numbers, in any encoding.
+
+    What :func:`decoded` can't read may be of an old code page. All but ASCII becomes U+FFFD then, so a name with such a
+    letter is refused and never taken for another. UTF-16 without a mark is recognised by its zeros.
+    """
+    try:
+        if data.startswith((BOM_UTF16_LE, BOM_UTF16_BE)):
+            return decoded(data)
+    except UnicodeDecodeError:
+        return data.decode("utf-16", "replace")
+    sample = data[:400]
+    for name, zeros, others in (("utf-16-le", sample[1::2], sample[::2]), ("utf-16-be", sample[::2], sample[1::2])):
+        if len(zeros) > 1 and zeros.count(0) > 0.8 * len(zeros) and not others.count(0):
+            return data.decode(name, "replace")
+    try:
+        return decoded(data)
+    except UnicodeDecodeError:
+        return data.removeprefix(BOM_UTF8).decode("ascii", "replace")

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from harness.util.text_encoding import decoded_ascii
+from harness.util.terminal_text import decoded_ascii
 
 TEXT = "ctl-a 10.44.0.21 m\u00fcde\n" * 3
 
