@@ -11,7 +11,7 @@ from harness.cluster import DATABASES, ClusterView
 from harness.cluster.preflight import OK, REFUSED, Check
 from harness.commands import cluster
 from harness.commands.operate import ROLES
-from harness.commands.options import files_argument, output_options, source_options, together
+from harness.commands.options import FILE, files_argument, output_options, source_options, together
 from harness.commands.output import check_writable, write
 from harness.commands.past_runs import looked_at
 from harness.commands.plan_anew import plan_anew, require_rehearsal
@@ -47,7 +47,7 @@ _options = together(
     click.option(
         "--require-rehearsal",
         "rehearsal",
-        type=click.Path(path_type=Path, dir_okay=False),
+        type=FILE,
         metavar="RECEIPT",
         help="The receipt of a rehearsal of this very plan, which has to have passed with everything tried.",
     ),

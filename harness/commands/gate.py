@@ -18,7 +18,7 @@ from harness.collect import is_cluster_file
 from harness.commands import programs, twin
 from harness.commands.at_least import at_least_option, enough, seconds_of
 from harness.commands.option_values import ClusterOptions, Options, versions_of
-from harness.commands.options import details_option, from_option, output_options, shared_option
+from harness.commands.options import DIRECTORY, FILE, PATH, details_option, from_option, output_options, shared_option
 from harness.commands.output import TELL_EVERY, check_writable, latest, make_directory, put, say, write
 from harness.commands.programs import Program, check_alone, read_file, say_left_out
 from harness.commands.run_options import state_directory
@@ -135,7 +135,7 @@ class GateOptions(Options):
 @click.option("--time-scale", type=click.FloatRange(0.01, 10), default=0.1, show_default=True, help="Of the replays.")
 @click.option(
     "--corpus",
-    type=click.Path(path_type=Path),
+    type=PATH,
     metavar="DIR",
     help="Known failures whose situations are tried.  [default: scenarios/corpus, else ovnswap's own]",
 )
@@ -158,14 +158,14 @@ class GateOptions(Options):
 @click.option("--sandbox", is_flag=True, help="End with 2 if there is no sandbox, in place of only reading programs.")
 @click.option(
     "--report",
-    type=click.Path(file_okay=False, path_type=Path),
+    type=DIRECTORY,
     metavar="DIR",
     help="Write gate.txt, .html and .json, junit.xml and summary.md there; DIR is made if it is missing.",
 )
 @click.option(
     "--summary",
     "job_summary",
-    type=click.Path(dir_okay=False, path_type=Path),
+    type=FILE,
     envvar="GITHUB_STEP_SUMMARY",
     metavar="FILE",
     help="Append the summary of a GitHub job (GITHUB_STEP_SUMMARY names it there).",

@@ -11,7 +11,7 @@ from harness.cluster.run_record import DONE
 from harness.commands import cluster
 from harness.commands.help_text import SectionCommand
 from harness.commands.option_values import ClusterOptions
-from harness.commands.options import cluster_options, output_options
+from harness.commands.options import FILE, cluster_options, output_options
 from harness.commands.output import check_writable, say, write
 from harness.commands.past_runs import last_record, read_events
 from harness.commands.run_options import state_directory
@@ -34,12 +34,7 @@ UNTOLD = {"verb": "run", "node": "of a node that its journal does not name"}
 
 @click.command(cls=SectionCommand)
 @click.argument("run", metavar="[RUN|JOURNAL]", required=False)
-@click.option(
-    "--report",
-    type=click.Path(path_type=Path, dir_okay=False),
-    metavar="FILE.html",
-    help="Draw that run as a page, from its journal.",
-)
+@click.option("--report", type=FILE, metavar="FILE.html", help="Draw that run as a page, from its journal.")
 @cluster_options
 @output_options("text", "json")
 def history(run: str | None, report: Path | None, form: str | None, path: Path | None, **values: object) -> None:

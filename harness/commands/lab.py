@@ -20,7 +20,7 @@ from click.core import ParameterSource
 
 from harness.commands.help_text import SectionGroup
 from harness.commands.interrupts import handled
-from harness.commands.options import lab_options
+from harness.commands.options import FILE, PATH, lab_options
 from harness.commands.output import check_writable, may_redraw, progress_console, say, write
 from harness.commands.textfiles import TextFiles
 from harness.errors import BadInput, ExitCode
@@ -92,7 +92,7 @@ class _LabGroup(SectionGroup):
 )
 @click.option(
     "--report",
-    type=click.Path(path_type=Path, dir_okay=False),
+    type=FILE,
     metavar="FILE.html",
     help="Write the practice as one page there: what was typed, and what the cluster showed meanwhile.",
 )
@@ -202,7 +202,7 @@ def fault(kind: str, nodes: tuple[str, ...]) -> None:
 
 @lab.command()
 @click.argument("name", required=False)
-@click.option("--from", "file", type=click.Path(path_type=Path), metavar="FILE.toml", help="Events of your own.")
+@click.option("--from", "file", type=PATH, metavar="FILE.toml", help="Events of your own.")
 @click.option("--wait", is_flag=True, help="Print each step as it happens, until the event is over.")
 def event(name: str | None, file: Path | None, wait: bool) -> None:
     """Let something happen to the machines of the lab that runs: a control plane that is replaced machine by machine, a

@@ -18,6 +18,9 @@ from harness.commands.output import AS_YAML
 
 Decorator = Callable[[Any], Any]
 DEFAULTS = ClusterSpec()
+PATH = click.Path(path_type=Path)
+FILE = click.Path(path_type=Path, dir_okay=False)
+DIRECTORY = click.Path(path_type=Path, file_okay=False)
 
 
 def together(*options: Decorator) -> Decorator:
@@ -31,12 +34,12 @@ def together(*options: Decorator) -> Decorator:
     return add
 
 
-def section(title: str, options: Decorator) -> Decorator:
+def section(title: str, *options: Decorator) -> Decorator:
     """``options`` below ``title``."""
 
     def add(function: Any) -> Any:
         there = len(getattr(function, "__click_params__", ()))
-        function = options(function)
+        function = together(*options)(function)
         for option in function.__click_params__[there:]:
             option.section = title
         return function
@@ -128,9 +131,7 @@ kubeconfig_options = together(
     shared_option(
         "--allow-cluster", metavar="UID", help="The cluster that is meant, by the UID of its namespace kube-system."
     ),
-    shared_option(
-        "--kubeconfig", type=click.Path(path_type=Path), metavar="FILE", help="Default: KUBECONFIG, ~/.kube/config."
-    ),
+    shared_option("--kubeconfig", type=PATH, metavar="FILE", help="Default: KUBECONFIG, ~/.kube/config."),
 )
 
 
@@ -138,7 +139,7 @@ def _sources(*, texts: bool, kubeconfig: bool = True) -> Decorator:
     """Where the cluster comes from. Unless ``texts`` are read, their options are hidden."""
     text = section(TEXTS, _text_options(hidden=not texts))
     real = [section(KUBE, kubeconfig_options)] if kubeconfig else []
-    return together(section("Which cluster", together(from_option, _backend)), text, *real, section(LAB, _lab))
+    return together(section("Which cluster", from_option, _backend), text, *real, section(LAB, _lab))
 
 
 source_options = _sources(texts=True)
@@ -173,11 +174,10 @@ def _as_json(context: click.Context, _parameter: click.Parameter, form: str | No
 
 def output_options(*forms: str) -> Decorator:
     """``-o`` with ``forms`` and ``-f``. Where there is JSON, the same can be had as YAML."""
-    path = click.Path(path_type=Path, dir_okay=True, allow_dash=False)
     choice = click.Choice((*forms, *(["yaml"] if "json" in forms else [])))
     return together(
         click.option("-o", "--output", "form", type=choice, callback=_as_json, help=f"Default: {forms[0]}."),
-        click.option("-f", "--file", "path", type=path, metavar="PATH", help="Write there, not to stdout."),
+        click.option("-f", "--file", "path", type=PATH, metavar="PATH", help="Write there, not to stdout."),
     )
 
 

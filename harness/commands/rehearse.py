@@ -20,6 +20,8 @@ from harness.commands.interrupts import BEGAN
 from harness.commands.labs import lab_like
 from harness.commands.option_values import Options
 from harness.commands.options import (
+    DIRECTORY,
+    FILE,
     details_option,
     files_argument,
     output_options,
@@ -78,7 +80,7 @@ _options = together(
     output_options("text", "json"),
     click.option(
         "--report",
-        type=click.Path(file_okay=False, path_type=Path),
+        type=DIRECTORY,
         metavar="DIR",
         help="Write receipt.json and report.txt there; DIR is made if it is missing.",
     ),
@@ -98,30 +100,26 @@ _options = together(
     click.option("--faults", metavar="A,B", help=f"Only these: {', '.join(FAULTS)}."),
     section(
         RARELY,
-        together(
-            click.option("--core", is_flag=True, help="Faults last; at the end all nodes are healed that are needed."),
-            click.option("--tape", "tape_text", metavar="TEXT", help="sim: the schedule of one run, from a report."),
-            click.option(
-                "--another-leads",
-                is_flag=True,
-                help="With --at, --calm or --tape: not the first of NODE_IPS, but another member leads nb and sb.",
-            ),
-            click.option(
-                "--pace", type=click.FloatRange(0, 3600), default=0.0, help="Cluster seconds from step to step."
-            ),
-            click.option("--dask", metavar="ADDRESS", help="Let a Dask cluster make the runs: tcp://SCHEDULER:8786."),
-            click.option(
-                "--pairs",
-                type=click.Choice(fault_plans.PAIRS),
-                help="Two faults a run: few pairs in which any two of everything meet, or all (millions).",
-            ),
-            click.option(
-                "--schedules",
-                type=click.IntRange(1, 1000),
-                default=1,
-                metavar="N",
-                help="sim: each plan under N schedules: that of --seed, then drawn ones.  [default: 1]",
-            ),
+        click.option("--core", is_flag=True, help="Faults last; at the end all nodes are healed that are needed."),
+        click.option("--tape", "tape_text", metavar="TEXT", help="sim: the schedule of one run, from a report."),
+        click.option(
+            "--another-leads",
+            is_flag=True,
+            help="With --at, --calm or --tape: not the first of NODE_IPS, but another member leads nb and sb.",
+        ),
+        click.option("--pace", type=click.FloatRange(0, 3600), default=0.0, help="Cluster seconds from step to step."),
+        click.option("--dask", metavar="ADDRESS", help="Let a Dask cluster make the runs: tcp://SCHEDULER:8786."),
+        click.option(
+            "--pairs",
+            type=click.Choice(fault_plans.PAIRS),
+            help="Two faults a run: few pairs in which any two of everything meet, or all (millions).",
+        ),
+        click.option(
+            "--schedules",
+            type=click.IntRange(1, 1000),
+            default=1,
+            metavar="N",
+            help="sim: each plan under N schedules: that of --seed, then drawn ones.  [default: 1]",
         ),
     ),
 )
@@ -170,7 +168,7 @@ class RehearseOptions(Options):
 )
 @click.option(
     "--check",
-    type=click.Path(dir_okay=False, path_type=Path),
+    type=FILE,
     metavar="RECEIPT",
     help="Run nothing: say whether RECEIPT is of this plan and passed; exit code 1 if it has not, 2 if it is not.",
 )

@@ -13,7 +13,7 @@ from harness.cluster.run_record import DONE, RunRecord, utc_now
 from harness.commands import operate
 from harness.commands.help_text import SectionCommand
 from harness.commands.option_values import ClusterOptions
-from harness.commands.options import acceptance_options, cluster_options, together
+from harness.commands.options import PATH, acceptance_options, cluster_options, together
 from harness.commands.output import say
 from harness.commands.past_runs import describe, last_left, record_in
 from harness.commands.run_options import Run, control_options, traces_options
@@ -27,7 +27,7 @@ on_a_cluster = together(click.pass_context, cluster_options, control_options, tr
 
 
 @click.command(cls=SectionCommand)
-@click.argument("journal_file", metavar="[JOURNAL]", required=False, type=click.Path(path_type=Path))
+@click.argument("journal_file", metavar="[JOURNAL]", required=False, type=PATH)
 @acceptance_options
 @on_a_cluster
 def resume(context: click.Context, /, journal_file: Path | None, accept_stall: bool, mend: bool, **_: object) -> None:

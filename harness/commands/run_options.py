@@ -14,7 +14,7 @@ from click.core import ParameterSource
 
 from harness.commands.control import Conditions
 from harness.commands.help_text import RARELY
-from harness.commands.options import output_options, section, together
+from harness.commands.options import DIRECTORY, FILE, PATH, output_options, section, together
 from harness.commands.output import check_writable
 from harness.runner import Pace
 
@@ -25,28 +25,26 @@ traces_options = together(
     output_options("text", "json"),
     click.option(
         "--report",
-        type=click.Path(path_type=Path, dir_okay=False),
+        type=FILE,
         metavar="FILE.html",
         help="Write the run as one page there: what was done, and what the cluster showed meanwhile.",
     ),
     click.option(
         "--backups",
-        type=click.Path(path_type=Path, file_okay=False),
+        type=DIRECTORY,
         metavar="DIRECTORY",
         help="kube: where copies of the databases go. Default: beside the journal.",
     ),
     click.option("-y", "--yes", is_flag=True, help="kube: do not ask for confirmation."),
     section(
         RARELY,
-        together(
-            click.option("--journal", type=click.Path(path_type=Path), metavar="PATH", help="Append to this journal."),
-            click.option(
-                "--pace",
-                type=click.FloatRange(0, 3600),
-                default=0.0,
-                metavar="SECONDS",
-                help="Cluster seconds between two steps: an operator who reads and types.",
-            ),
+        click.option("--journal", type=PATH, metavar="PATH", help="Append to this journal."),
+        click.option(
+            "--pace",
+            type=click.FloatRange(0, 3600),
+            default=0.0,
+            metavar="SECONDS",
+            help="Cluster seconds between two steps: an operator who reads and types.",
         ),
     ),
 )
@@ -79,7 +77,7 @@ control_options = together(
     click.option(
         "--require-rehearsal",
         "rehearsal",
-        type=click.Path(path_type=Path, dir_okay=False),
+        type=FILE,
         metavar="RECEIPT",
         help="kube: only if this receipt is of the same plan, and everything was tried and passed.",
     ),
