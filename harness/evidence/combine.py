@@ -63,12 +63,7 @@ def combined(
     where = _namespace(found, namespace)
     check_scale(found, where)
     if partly and not found.pods and all(answer.status is None for answer in found.answers):
-        said = [(one.source, one.error, one.database) for one in found.answers]
-        said += [(source, words, Database.NB) for source, words in found.errors]
-        for source, words, database in said[:1]:  # nothing is known but what a server said in place of its status
-            why = "none of its databases is clustered" if has_no_cluster(words) else ""
-            todo = f"ask every server: {every_status(database, where)}"
-            raise source.refused(f"the server answered: {words}", why=why, todo=todo)
+        _only_errors(found, where)
     listed = _pods(found, where, partly and bool(found.answers))
     rows = rows_of(chosen(found.nodes, "node listing", f"paste one listing: {NODES}"))
     addresses = node_ips(found, where, given)
@@ -261,6 +256,16 @@ _OWN = "ovn-central uses the node's own address"
 
 
 # -- servers ---------------------------------------------------------------------------------------------------------
+
+
+def _only_errors(found: Gathered, namespace: str) -> None:
+    """Raises :class:`BadInput` with what a server said in place of its status, where nothing else is known."""
+    said = [(one.source, one.error, one.database) for one in found.answers]
+    said += [(source, words, Database.NB) for source, words in found.errors]
+    for source, words, database in said[:1]:
+        why = "none of its databases is clustered" if has_no_cluster(words) else ""
+        todo = f"ask every server: {every_status(database, namespace)}"
+        raise source.refused(f"the server answered: {words}", why=why, todo=todo)
 
 
 def _reports(
