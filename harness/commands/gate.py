@@ -15,7 +15,7 @@ from harness import runbook
 from harness.cluster import Versions
 from harness.cluster.spec import ClusterSpec
 from harness.collect import is_cluster_file
-from harness.commands import programs, twin
+from harness.commands import programs
 from harness.commands.at_least import at_least_option, enough, seconds_of
 from harness.commands.option_values import ClusterOptions, Options, versions_of
 from harness.commands.options import DIRECTORY, FILE, PATH, details_option, from_option, output_options, shared_option
@@ -24,9 +24,6 @@ from harness.commands.programs import Program, check_alone, read_file, say_left_
 from harness.commands.run_options import state_directory
 from harness.commands.textfiles import name_of
 from harness.errors import BadInput, ExitCode, reading
-from harness.evidence import Text
-from harness.evidence.gathered import gather
-from harness.evidence.installation import LABEL
 from harness.gate import comparison as compare
 from harness.gate import corpus_stage
 from harness.gate import gate as judge
@@ -240,8 +237,8 @@ def gate(context: click.Context, /, subjects: tuple[str, ...], **_: object) -> N
 
 @dataclass(frozen=True, slots=True)
 class _Given:
-    """An argument: its procedures as far as they can be read (``unread``: why not), and the ``program``, if it can be
-    run here as a whole."""
+    """One argument of the gate: its procedures as far as they can be read (``unread``: why not), and its ``program``,
+    if it can be run here as a whole."""
 
     subjects: Sequence[Subject]
     program: Subject | None = None
@@ -319,7 +316,7 @@ def _where(asked: GateOptions, home: ClusterSpec | None) -> ClusterSpec:
 
 
 def _run_as_is(subjects: Sequence[str], asked: GateOptions) -> ExitCode:
-    """Scripts that nobody reads first, on one cluster: the files', or the usual one with a spare node."""
+    """``--as-is``: run the scripts without reading them first."""
     from harness.commands import as_is
 
     asked.check_without("--as-is", "node", "verb", "mutants", "report")
@@ -342,7 +339,7 @@ def _run_as_is(subjects: Sequence[str], asked: GateOptions) -> ExitCode:
 
 
 def _run_controller(command: str, events: Sequence[str], asked: GateOptions) -> int:
-    """A program that changes the members by itself, on one cluster."""
+    """``--controller``: judge a program that changes the members by itself."""
     asked.check_without("--controller", "as_is", "at_least", "mutants", "node", "strict", "verb")
     make_directory(asked.report)
     if why := programs.unavailable():
@@ -375,7 +372,8 @@ def _told_apart(names: Sequence[str], *, needed: bool = True) -> tuple[tuple[str
 
 
 def _tells_of_cluster(name: str, *, first: bool) -> bool:
-    """Whether it is a cluster's file; or, behind the first argument, a directory of texts, or what kubectl printed."""
+    """Whether ``name`` is a cluster's file. Unless it is the ``first`` argument, a directory of texts or the output of
+    kubectl counts, too."""
     if not Path(name).is_file():
         return not first and Path(name).is_dir() and not by_name(name)
     content = read_file(name)
@@ -383,6 +381,8 @@ def _tells_of_cluster(name: str, *, first: bool) -> bool:
         return True
     if first or programs.is_program(name) or Path(name).suffix in (".md", ".sh"):
         return False
+    from harness.evidence import Text, gather  # most gates read no text of a cluster
+
     try:
         gather([Text(name, content.decode(errors="replace"))])
         return not runbook.written_for(content, name)
@@ -397,6 +397,8 @@ def _home(asked: GateOptions) -> ClusterSpec | None:
     if asked.members or asked.mutants:
         option = "--members" if asked.members else "--mutants"
         raise BadInput(f"{option} has no effect with --from", why="the files say who there is", todo="leave it out")
+    from harness.commands import twin
+
     found = twin.of(asked.froms, asked.cluster)
     say(f"on: labs like the cluster of {', '.join(map(name_of, asked.froms))}")
     if found.assumptions:
@@ -419,7 +421,7 @@ def _subjects(text: str, asked: GateOptions, home: ClusterSpec | None = None) ->
     say_left_out(data, text)
     if not asked.verb:
         with reading(text):
-            check_alone(data, text, LABEL[0])
+            check_alone(data, text, USUAL.label[0])
     with reading(text):
         return of_file(data, text, asked.node, asked.verb or "", sizes, base, froms)
 
@@ -494,7 +496,7 @@ def _gate(subject: Subject, settings: Settings) -> GateResult:
 
 
 def _compare(found: Sequence[GateResult], old: _Given, settings: Settings) -> None:
-    """Each with the base's procedure of the same verb, and a program with the program that it was."""
+    """Compare each result with the base's procedure of the same verb; a program with the base's program."""
     by_verb = {subject.verb: _Given([subject]) for subject in old.subjects}
     by_verb |= {"run": old} if old.program is not None else {}
     for one in found:
@@ -522,7 +524,7 @@ def _rendered(found: Sequence[GateResult], ran: Sequence[Program], form: str, *,
 
 
 def _keep(found: Sequence[GateResult], ran: Sequence[Program], asked: GateOptions) -> None:
-    """The report's files, and what is appended to the summary of a job: as much as fits beside what is there."""
+    """Write the report's files, and append to the job's summary as much as fits beside what is there."""
     told, directory, job_summary = [line for one in ran for line in one.lines], asked.report, asked.job_summary
     try:
         if directory is not None:

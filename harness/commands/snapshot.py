@@ -18,8 +18,7 @@ from harness.commands.output import say
 from harness.commands.source import ClusterSource
 from harness.commands.textfiles import TextFiles, check_source, name_of
 from harness.errors import BadInput, reading
-from harness.evidence import Text, Unread, read_cluster
-from harness.evidence.gathered import gather
+from harness.evidence import Text, Unread, gather, read_cluster
 from harness.report.overview import Change
 
 OLD = 2

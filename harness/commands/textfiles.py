@@ -78,8 +78,7 @@ def holds_cluster(path: Path) -> bool:
         text = TextFiles().read(str(path), "")
     except (OSError, BadInput):
         return False
-    from harness.evidence import Text  # few commands are given a file that exists already
-    from harness.evidence.gathered import gather
+    from harness.evidence import Text, gather  # few commands are given a file that exists already
 
     try:
         return gather([Text(str(path), text)]).has_state

@@ -18,7 +18,7 @@ from harness.evidence.combine import KnownCluster, Unread, combined
 from harness.evidence.gathered import check_one_cluster, gather
 from harness.evidence.sections import Text
 
-__all__ = ["KnownCluster", "Text", "Unread", "read_cluster"]
+__all__ = ["KnownCluster", "Text", "Unread", "gather", "read_cluster"]
 
 
 def read_cluster(
