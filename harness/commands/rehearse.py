@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import time
 from contextlib import closing
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -18,7 +18,6 @@ from harness.commands.at_least import at_least_option, enough, seconds_of
 from harness.commands.help_text import RARELY
 from harness.commands.interrupts import BEGAN
 from harness.commands.labs import lab_like
-from harness.commands.option_values import Options
 from harness.commands.options import (
     DIRECTORY,
     FILE,
@@ -32,7 +31,7 @@ from harness.commands.options import (
 from harness.commands.output import check_writable, say, write
 from harness.commands.plan_anew import again
 from harness.commands.programs import ARGUMENTS, RunsPrograms
-from harness.commands.rehearsing import aloud
+from harness.commands.rehearsing import RehearseOptions, aloud
 from harness.commands.run_options import typed
 from harness.commands.source import ClusterSource
 from harness.commands.textfiles import TextFiles, check_subject, saved_plan
@@ -125,34 +124,6 @@ _options = together(
 )
 
 
-@dataclass(frozen=True, slots=True)
-class RehearseOptions(Options):
-    """What is tried, and where the result goes."""
-
-    form: str
-    path: Path | None
-    report: Path | None
-    details: bool
-    calm: bool
-    hits: tuple[str, ...]
-    jobs: int | None
-    time_budget: str | None
-    at_least: str | None
-    runs: int | None
-    faults: str | None
-    core: bool
-    tape_text: str | None
-    another_leads: bool
-    pace: float
-    dask: str | None
-    pairs: str | None
-    schedules: int
-
-    @property
-    def is_one_run(self) -> bool:
-        return bool(self.hits or self.calm or self.tape_text)
-
-
 @rehearse.command(hidden=True, cls=RunsPrograms)
 @click.argument("file", metavar="PLAN")
 @click.option("--node", default="", metavar="NODE", help="The node that a runbook is about here.")
@@ -202,8 +173,7 @@ def saved(
         if node or verb:
             option = "--node" if node else "--verb"
             raise BadInput(f"{option} has no effect with a saved plan", why="it says that itself", todo="leave it out")
-        wanted = wanted_by(plan)
-        _rehearse(context, wanted, plan=plan, file=file)
+        _rehearse(context, wanted_by(plan), plan=plan, file=file)
         return
     from harness.commands.runbooks import Book
 
@@ -219,8 +189,7 @@ def _rehearse(
     **_: object,
 ) -> None:
     given = RehearseOptions.of(context.params)
-    form, path, report = given.form, given.path, given.report
-    check_writable(path)
+    check_writable(given.path)
     chosen = [fault_catalogue.named(name) for name in (given.faults or ",".join(FAULTS)).split(",")]
     hits = tuple(map(PlannedFault.parse, given.hits))
     budget = seconds_of(given.time_budget) if given.time_budget else None
@@ -246,7 +215,7 @@ def _rehearse(
         if plan is not None:
             rehearsing.check_nodes(plan, case)
         say(f"on: {where}; made for this run and removed afterwards")
-        _once(context, replace(case, hits=hits), source.backend, words, form, path)
+        _once(context, replace(case, hits=hits), source.backend, words, given.form, given.path)
         return
     asked = Request(
         case=case,
@@ -263,12 +232,12 @@ def _rehearse(
         pairs=given.pairs or "",
         began=context.meta.get(BEGAN, time.monotonic()),
     )
-    context.exit(rehearsing.run(asked, form, path, report, given.dask, given.at_least, details=given.details))
+    context.exit(rehearsing.run(asked, given))
 
 
 def _source(context: click.Context, given: RehearseOptions, plan: Plan | None, text: bytes) -> ClusterSource:
-    """The lab, with the releases in use. What may have been written down earlier keeps its releases: a ``plan``, the
-    ``text`` of an exported one, a seed, a tape, the place of a fault."""
+    """The lab, with today's releases. What may have been written down earlier keeps the releases of then: a ``plan``,
+    the ``text`` of an exported one, a seed, a tape, the place of a fault."""
     source = lab_like(ClusterSource.of(context, changes=True))
     if plan is not None:
         return replace(source, releases=plan.lab or source.releases)
@@ -278,7 +247,7 @@ def _source(context: click.Context, given: RehearseOptions, plan: Plan | None, t
 
 COMMANDLINE = ParameterSource.COMMANDLINE
 OF_STEPS = frozenset(("faults", "schedules", "pairs", "dask", "tape_text", "core", "report", "check"))
-"""Parameters that are for steps, or for a record of them."""
+"""Parameters that make no sense with ``--as-is``, as a script has no steps."""
 
 
 def _run_as_is(context: click.Context, file: str, verb: str | None, node: str) -> None:
@@ -289,8 +258,7 @@ def _run_as_is(context: click.Context, file: str, verb: str | None, node: str) -
     if stray := [one.opts[0] for one in named if one.name in OF_STEPS]:
         raise BadInput(f"{stray[0]} has no effect with --as-is", why="a script has no steps", todo="leave it out")
     given = RehearseOptions.of(context.params)
-    form, path = given.form, given.path
-    check_writable(path)
+    check_writable(given.path)
     source = _source(context, given, None, Path(file).read_bytes())
     if source.backend != "sim":
         raise BadInput("a script is run against a simulated cluster", todo="leave out --backend")
@@ -304,14 +272,13 @@ def _run_as_is(context: click.Context, file: str, verb: str | None, node: str) -
     if given.is_one_run:
         own = bool(case.spec.nodes) or (False if node else None)
         words = Words(file, source.files, source.options.node_ips, node, verb or "", own, context.meta[ARGUMENTS])
-        text, code = as_is.once(script, case, words, form)
+        text, code = as_is.once(script, case, words, given.form)
     else:
         tried = as_is.rehearse(script, case, given.runs, budget, given.jobs)
-        text = data.dump(as_is.data(file, tried)) if form == "json" else "\n".join(as_is.lines(file, tried))
+        text = data.dump(as_is.data(file, tried)) if given.form == "json" else "\n".join(as_is.lines(file, tried))
         code = enough(tried.code, tried.extent, given.at_least)
-    write(text, path)
-    if code is not ExitCode.OK:
-        context.exit(code)
+    write(text, given.path)
+    context.exit(code)
 
 
 def _fits(given: RehearseOptions, backend: str, what: str) -> None:

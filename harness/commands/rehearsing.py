@@ -6,13 +6,23 @@ import os
 import time
 from collections.abc import Callable, Iterator
 from contextlib import closing, contextmanager, nullcontext, suppress
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from pathlib import Path
 
 from harness.cluster.recording import Kind, Recording
 from harness.commands import dask_cluster
 from harness.commands.at_least import enough
-from harness.commands.output import TELL_EVERY, deliver, latest, make_directory, may_redraw, progress_console, put, say
+from harness.commands.option_values import Options
+from harness.commands.output import (
+    TELL_EVERY,
+    deliver,
+    latest,
+    make_directory,
+    may_redraw,
+    progress_console,
+    put,
+    say,
+)
 from harness.errors import BadInput, ExitCode
 from harness.procedures.plan import Plan
 from harness.rehearsal import single_run
@@ -20,7 +30,13 @@ from harness.rehearsal.case import Case
 from harness.rehearsal.lab_setup import opened
 from harness.rehearsal.statistics import Tally
 from harness.report import data
-from harness.report.rehearsal import TimeLeft, plans_words, progress_line, rehearsal_data, rehearsal_lines
+from harness.report.rehearsal import (
+    TimeLeft,
+    plans_words,
+    progress_line,
+    rehearsal_data,
+    rehearsal_lines,
+)
 from harness.report.rehearsal_live import RehearsalLive
 from harness.runner.recorder import Recorder
 from harness.search import receipt, rehearse
@@ -33,18 +49,36 @@ DRAWN = 0.97
 CODES = {"passed": ExitCode.OK, "failed": ExitCode.FAILED, "nothing": ExitCode.INCONCLUSIVE}
 
 
-def run(
-    asked: Request,
-    form: str,
-    path: Path | None,
-    report: Path | None,
-    dask: str | None = None,
-    least: str | None = None,
-    *,
-    details: bool = True,
-) -> ExitCode:
-    """Run the rehearsal, print the result, write the report. Raises :class:`BadInput` before the first run. ``dask`` is
-    the address of the Dask cluster that makes the runs, if one does; ``least`` is what ``--at-least`` demands.
+@dataclass(frozen=True, slots=True)
+class RehearseOptions(Options):
+    """What is tried, and where the result goes."""
+
+    form: str
+    path: Path | None
+    report: Path | None
+    details: bool
+    calm: bool
+    hits: tuple[str, ...]
+    jobs: int | None
+    time_budget: str | None
+    at_least: str | None
+    runs: int | None
+    faults: str | None
+    core: bool
+    tape_text: str | None
+    another_leads: bool
+    pace: float
+    dask: str | None
+    pairs: str | None
+    schedules: int
+
+    @property
+    def is_one_run(self) -> bool:
+        return bool(self.hits or self.calm or self.tape_text)
+
+
+def run(asked: Request, given: RehearseOptions) -> ExitCode:
+    """Run the rehearsal, print the result, write the report. Raises :class:`BadInput` before the first run.
 
     A signal or the end of the time budget ends it early; the result then covers what was tried.
     """
@@ -52,20 +86,22 @@ def run(
         todo = "--runs N or --time-budget 10m tries some of them; --at names one; --backend sim tries all"
         raise BadInput("all single faults take hours on real servers", todo=todo)
     digest = rehearse.check_plan(asked)
-    make_directory(report)
+    make_directory(given.report)
     watcher = _OnTerminal(asked.until(rehearse.TRIED))
     cases = rehearse.prepare(asked, watcher)
     say(f"on: {asked.where}; {plans_words(cases.total, asked.pairs, asked.schedules)} at {cases.places} places")
     with stopping() as stop:
-        with dask_cluster.workers(dask) if dask else nullcontext() as pool:
+        with dask_cluster.workers(given.dask) if given.dask else nullcontext() as pool:
             found = rehearse.carry_out(replace(asked, pool=pool), digest, cases, stop, watcher)
         stop.limit(asked.until(DRAWN))
-        text = "\n".join(rehearsal_lines(found, details=details))
-        deliver(data.dump(rehearsal_data(found)) if form == "json" else text, path, folds=form != "json")
+        if given.form == "json":
+            deliver(data.dump(rehearsal_data(found)), given.path)
+        else:
+            deliver("\n".join(rehearsal_lines(found, details=given.details)), given.path, folds=True)
         tried = receipt.extent_of(len(found.tally.tried), found.cells, found.stopped)
-        code = ExitCode.INTERRUPTED if stop.heard else enough(CODES[found.verdict], tried, least)
+        code = ExitCode.INTERRUPTED if stop.heard else enough(CODES[found.verdict], tried, given.at_least)
         try:
-            _keep(found, report)
+            _keep(found, given.report)
         except BadInput as error:
             if code is ExitCode.OK:  # a script that waits for the receipt must not go on
                 raise
