@@ -51,9 +51,12 @@ def plan_lines(
     *,
     details: bool = False,
 ) -> list[Line]:
-    """The head, the steps by phases, the digest; of a refused plan the head, and the rest with ``details``. With
-    ``commands`` each step has its own below it; ``lab`` says which lab the plan is for, if it is for one; ``todo`` are
-    commands that go on with it."""
+    """The head, the steps by phases, and the digest. A refused plan has only the head, unless ``details`` are asked
+    for.
+
+    ``commands`` are printed below their steps; ``lab`` names the lab that the plan is for, if any; ``todo`` are the
+    commands to type next.
+    """
     lines = head_lines(plan, rows, times, lab, todo, details=details)
     if plan.refusals and not details:
         return lines
@@ -70,8 +73,8 @@ def summary_lines(
     if plan.refusals:
         return lines
     steps, cells = [row.step for row in rows], list[tuple[str, ...]]()
-    for phase, group in groupby(enumerate(phases_of(steps)), key=lambda pair: pair[1]):
-        first, *_, last = [at for at, _ in group] * 2
+    for phase, indexes in by_phase(rows):
+        first, last = indexes[0], indexes[-1]
         part, after = rows[first : last + 1], rows[last].after
         worst = {name: min(min(row.during[name], row.after[name]) for row in part) for name in after}
         takes = clock(sum(times.seconds[first : last + 1])) if last < len(times.seconds) else "-"
@@ -151,10 +154,9 @@ def _table(
     widths = columns((HEAD, *cells))
     indent = widths[0].index(HEAD[-1])
     out = [Line(widths[0], "head")]
-    numbered = zip(phases_of([row.step for row in rows]), range(len(rows)), strict=True)
-    for phase, group in groupby(numbered, key=lambda pair: pair[0]):
+    for phase, indexes in by_phase(rows):
         out.append(Line(f"{phase.title.upper()}: {phase.purpose}", "phase"))
-        for _, at in group:
+        for at in indexes:
             kind = "alarm" if cells[at][2] == "NO" or NO_QUORUM in cells[at][1] else "step"
             title = wrapped(clean(rows[at].step.title), widths[at + 1].ljust(indent), " " * indent)
             out += [Line(one, kind) for one in title]
@@ -168,6 +170,12 @@ def tolerance(row: StepForecast) -> str:
     during, after = margins(row.during), margins(row.after)
     lower = any(row.during[name] < row.after[name] for name in row.after)
     return f"{during} > {after}" if lower else after
+
+
+def by_phase(rows: Sequence[StepForecast]) -> list[tuple[Phase, list[int]]]:
+    """The phases in their order, each with the indexes of its ``rows``."""
+    groups = groupby(enumerate(phases_of([row.step for row in rows])), key=lambda pair: pair[1])
+    return [(phase, [at for at, _ in group]) for phase, group in groups]
 
 
 def phases_of(steps: Sequence[Step]) -> tuple[Phase, ...]:

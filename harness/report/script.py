@@ -11,7 +11,6 @@ import shlex
 from collections.abc import Iterable, Iterator, Sequence
 from functools import cache
 from importlib import resources
-from itertools import groupby
 
 from harness.cluster import CENTRAL, ClusterView, Fact
 from harness.cluster.run_record import RunRecord
@@ -19,7 +18,7 @@ from harness.procedures.plan import Plan, StepForecast
 from harness.procedures.wanted import Wanted
 from harness.report.durations import UNKNOWN, Durations
 from harness.report.folding import folded, wrapped
-from harness.report.plan_text import head_lines, phases_of, tolerance
+from harness.report.plan_text import by_phase, head_lines, tolerance
 from harness.report.typed import PLACING, CommandLine, typed_steps, undone
 from harness.report.wording import safe_points, typed_on
 from harness.runbook.plan_export import script_data
@@ -45,7 +44,8 @@ ALWAYS = ("step", "phase", "note")
 def script(
     plan: Plan, rows: tuple[StepForecast, ...], view: ClusterView, times: Durations = UNKNOWN, lab: str = ""
 ) -> str:
-    """The whole file. That of a refused plan has no step, and ends with status 3. ``lab`` is what a lab is called."""
+    """The whole file. A refused plan's script has no step, and ends with status 3. ``lab`` names the lab that it is
+    for, if any."""
     head = ["#!/bin/sh", *(f"# {line}" for line in head_lines(plan, rows, times, lab)), f"# digest:  {plan.digest}"]
     if plan.refusals:
         refused = [f"echo {shlex.quote(clean(f'refused: {check.id}: {check.seen}'))} >&2" for check in plan.refusals]
@@ -76,9 +76,8 @@ def _steps(
 ) -> Iterator[str]:
     """Each phase, and below it what every step does and its command."""
     safe = safe_points([row.step for row in rows])
-    numbered = zip(phases_of([row.step for row in rows]), range(1, len(rows) + 1), strict=True)
-    for phase, group in groupby(numbered, key=lambda pair: pair[0]):
-        numbers = [number for _, number in group]
+    for phase, indexes in by_phase(rows):
+        numbers = [at + 1 for at in indexes]
         title = f"{phase.title.upper()}: {phase.purpose}"
         yield f"# {title}" if phase is Phase.CHECK else f"phase {numbers[0]} {shlex.quote(title)}"
         for number in numbers:
