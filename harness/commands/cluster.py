@@ -70,7 +70,7 @@ def lock_of(executor: KubernetesExecutor) -> tuple[Holder | None, tuple[RunRecor
 
 
 def files(executor: KubernetesExecutor, view: ClusterView) -> dict[str, NodeFiles]:
-    """What lies on the nodes that ovn-central is or was on, as far as a running pod there can see it."""
+    """The files on the nodes, those of ovn-central first, as far as a running pod there can see them."""
     pods = {pod.node for pod in view.pods_of(CENTRAL)}
     key = view.label[0]
     wanted = [node.name for node in view.nodes if node.name in pods or key in node.labels]

@@ -31,7 +31,7 @@ GENTLE = {
 
 
 ASK_CLIENT = 0.5
-"""Seconds between two questions to the client, where only a person reads the answer."""
+"""Seconds between two looks at the client's history, unless ``--max-stall`` depends on it."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -29,13 +29,13 @@ from harness.util.shell import clean, word
 from harness.util.signals import Stop, stopping
 
 RUNS = len(FAULTS)
-"""So many runs with a fault for each event, if nobody says otherwise: each fault comes once."""
+"""Runs with a fault for each event, unless ``--runs`` says otherwise: each fault comes once."""
 IDLE = 12
-"""So many runs for each processor, if the controller has a clock of its own: then they mostly wait."""
+"""Runs at a time for each processor, if the controller has a clock of its own: such runs mostly wait."""
 AT_ONCE = 4
 """Most runs at a time in the search for one cause."""
 REPEATS = 8
-"""Most runs that are repeated in it, because the controller makes its requests in another order each time."""
+"""Most runs that one search repeats, because the controller makes its requests in another order each time."""
 LATE = 5.0
 """Cluster seconds by which a request may be noted later than the harm that it does."""
 BESIDE = 3
@@ -52,8 +52,8 @@ Key = tuple[str, int]
 
 @dataclass(frozen=True, slots=True)
 class Tried:
-    """All runs of one event. ``alone``: nobody did anything about it. ``untried``: so many runs with a fault did not
-    begin in time, or were killed. ``typed``: the argument that names just this event."""
+    """All runs of one event. ``alone``: the run without a controller. ``untried``: the number of runs with a fault that
+    did not begin in time, or were killed. ``typed``: the argument that names just this event."""
 
     name: str
     event: Event
@@ -189,14 +189,14 @@ def with_causes(
 
 
 class _Search:
-    """For the cause of ``harm`` in ``ran``. A program's threads, and Go's maps, keep no order: so the cause is no place
-    in a run, but the one request that all runs with the harm have made, and none of the runs without it."""
+    """A search for the cause of ``harm`` in ``ran``. A program's threads, and Go's maps, keep no order. So the cause is
+    not a place in a run, but the one request that all runs with the harm have made, and no run without it."""
 
     def __init__(self, ran: Ran, harm: Reason) -> None:
         self._harm = harm
         self._suspects = [one for one in suspects(ran.changes) if not harm.at or one.at <= ran.began + harm.at + LATE]
         self._good, self._bad = 0, len(self._suspects) + 1
-        """So many suspects have not brought the harm, and so many have."""
+        """The most suspects after which the harm has not come, and the fewest after which it has."""
         self._harmful, self._harmless = list[set[Key]](), list[set[Key]]()
         self._repeats = 0
 

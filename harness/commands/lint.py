@@ -137,7 +137,8 @@ def _read_or_run(
 
 
 def _small(asked: ClusterSpec, view: ClusterView, text: str) -> ClusterSpec:
-    """The lab of lint's run: the cluster of ``view``; of the user's own without the many nodes that play no part."""
+    """The lab for lint's run: like the cluster of ``view``, or the user's own cluster without the nodes that play no
+    part."""
     like = runbook.like(view, text)
     if not asked.nodes:
         return replace(like, versions=view.versions, begin=asked.begin)
@@ -149,7 +150,7 @@ def _small(asked: ClusterSpec, view: ClusterView, text: str) -> ClusterSpec:
 def _bound(
     context: click.Context, source: ClusterSource, content: bytes, asked: LintOptions
 ) -> list[tuple[Runbook, ClusterView]]:
-    """Its procedures, each with its cluster: the lab that it is written for, unless the user names a cluster."""
+    """The file's procedures, each with its cluster: the lab that it is written for, unless the user names a cluster."""
     file, node, verb, on_lab = asked.file, asked.node, asked.verb, source.backend in executors.LAB_BACKENDS
     written = runbook.written_for(content, file, verb or "") if on_lab and not source.files else []
     bound = list[tuple[Runbook, ClusterView]]()

@@ -44,7 +44,7 @@ if TYPE_CHECKING:
 PASSING = ("LEADER", "PODS", "ALIVE", "Q-STRICT", "ROLLOUT", "leader-alone", "no-connection")
 """Checks that refuse a plan for what may be over in a moment."""
 SETTLES_IN = 90.0
-"""Seconds that a run which is taken up waits for these."""
+"""Seconds that a resumed run waits until the checks of :data:`PASSING` are over."""
 
 ROLES = ("observe", "operate", "clean")
 
@@ -114,8 +114,8 @@ class Session:
     def _confirmed(
         self, wanted: Wanted, saved: Plan | None, patience: float, until: str
     ) -> tuple[ClusterView, Plan, RunControl]:
-        """The plan to which the operator has agreed. A rollout that nobody holds any more takes pods away meanwhile, so
-        with ``patience`` it is made anew until it is still the right one."""
+        """The plan to which the operator has agreed. After a run was cut off, the rollout may go on and take pods away
+        while the operator reads; so with ``patience`` the plan is made anew until it is still the right one."""
         while True:
             view, made = self._planned(wanted, saved, patience)
             if self._how.rehearsal is not None:

@@ -127,8 +127,8 @@ def write(text: str, path: Path | None, *, folds: bool = False) -> None:
 
 
 def deliver(text: str, path: Path | None, *, folds: bool = False) -> None:
-    """:func:`write` for the result of work that is done, which counts for more than where it was to go: if the file
-    can't be written it goes to stdout, or else to stderr, and the error is one line more."""
+    """:func:`write` for the result of finished work, which must not get lost: if the file can't be written, the text
+    goes to stdout, or else to stderr, followed by the error."""
     try:
         write(text, path, folds=folds)
     except OvnswapError as error:

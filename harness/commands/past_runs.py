@@ -119,7 +119,7 @@ _NEEDED = {
     "server": {"at", "database", "node", "host", "role", "term", "sid", "members"},
     "margin": {"at", "database", "servers"},
 }
-"""What an event's line has in every release; one that lacks it was cut or edited."""
+"""The keys that an event has in every release; a line that lacks one was cut or edited."""
 
 
 def read_events(path: Path) -> tuple[list[dict[str, Any]], int]:
@@ -136,8 +136,8 @@ def read_events(path: Path) -> tuple[list[dict[str, Any]], int]:
 
 
 def last_record(events: Sequence[Event], path: Path, untold: Event = MappingProxyType({})) -> RunRecord | None:
-    """What the last run in it was, and what became of it. None if it was never begun, or nothing tells its nodes;
-    ``untold`` has what stands in their place."""
+    """The record of the last run in a journal's ``events``. None if no run was begun, or if neither the journal nor the
+    defaults in ``untold`` name its nodes."""
     starts = [index for index, event in enumerate(events) if event["event"] == "run"]
     if not starts:
         return None

@@ -17,9 +17,11 @@ from harness.search import receipt
 def plan_anew(
     wanted: Wanted, saved: Plan | None, view: ClusterView, look: Look, uid: str = "", *, in_lab: bool = False
 ) -> Plan:
-    """The plan for the cluster as it is, or the ``saved`` one. Raises :class:`PlanStale` if the cluster has changed
-    since that was made, or is another one by its servers or ``uid``, which is that of its namespace kube-system; a lab
-    that is like its cluster will do, too."""
+    """The plan for the cluster as it is now, or the ``saved`` one if it still fits.
+
+    Raises :class:`PlanStale` if the cluster has changed since ``saved`` was made, or is another one by its servers or
+    by ``uid``, the UID of its namespace kube-system. ``in_lab``: a lab like that cluster will do, too.
+    """
     if saved is not None:
         elsewhere = saved.bound.differs(view, uid) if saved.bound is not None and not in_lab else ""
         for target in (saved.old, saved.new):
@@ -57,5 +59,5 @@ def require_rehearsal(plan: Plan, path: Path, least: str = receipt.ALL) -> recei
 
 
 def again(found: receipt.Receipt) -> str:
-    """How to get a receipt that does."""
+    """Advice for a receipt that is not enough."""
     return f"{receipt.AGAIN}{', and let it try everything: no --time-budget, no --runs' if found.partial else ''}"

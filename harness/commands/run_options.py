@@ -1,4 +1,4 @@
-"""The options of every command that carries out a plan, and what they come to."""
+"""The options of every command that carries out a plan, and their values."""
 
 from __future__ import annotations
 
@@ -130,12 +130,12 @@ class Run:
 
 
 def state_directory() -> Path:
-    """Has a directory for each run of this user on this machine."""
+    """The directory that has a folder for each run of this user on this machine."""
     return platformdirs.user_state_path("ovnswap")
 
 
 def typed(context: click.Context) -> str:
-    """The command as it was given, without where its traces go and the answer to a question."""
+    """The command as it was given, without the options for its traces and without ``--yes``."""
     words = context.command_path.split()[1:]
     words = ["ovnswap", *(word for word in words if word != "saved")]
     for one in context.command.params:

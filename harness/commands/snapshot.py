@@ -22,7 +22,7 @@ from harness.evidence import Text, Unread, gather, read_cluster
 from harness.report.overview import Change
 
 OLD = 2
-"""Age of a cluster's file in hours from which on answers begin with it."""
+"""Age in hours from which an answer begins with the age of the cluster's file."""
 
 _KUBERNETES_NAME = re.compile(r"[a-z0-9]([-.a-z0-9]{0,251}[a-z0-9])?")
 

@@ -94,8 +94,8 @@ class ClusterSource:
         return found
 
     def _named(self, typed: set[str]) -> same_cluster.Cluster:
-        """What other commands need to be about the same cluster: the options that were ``typed``, and the files.
-        An operator who has text of a cluster knows the context in which it can be changed."""
+        """The options and files with which other commands reach the same cluster. For a cluster read from text,
+        commands that change it get a placeholder for the context."""
         options = self.options
         if self.is_cluster:
             return same_cluster.real(options)

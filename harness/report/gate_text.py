@@ -126,7 +126,7 @@ def figures_line(figures: Figures) -> str:
 
 
 def worst(by_shape: Any) -> float:
-    """The largest value of all shapes."""
+    """The largest value of all variants of the cluster."""
     return max(by_shape.values(), default=0.0)
 
 

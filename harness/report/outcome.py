@@ -236,7 +236,7 @@ def outcome_page(run: Outcome, typed: str) -> Page:
 
 
 def table_of(lines: Sequence[str]) -> Table:
-    """The words of the console, in two columns; what stands in capitals is bad news."""
+    """The ``lines`` of the result as a table of labels and words; a label in capitals marks bad news."""
     rows = tuple((name.strip(), clean(rest.strip())) for name, _, rest in (line.partition(":") for line in lines))
     bad = frozenset(
         n for n, (name, words) in enumerate(rows) if name.isupper() or name == "problem" or NO_QUORUM in words

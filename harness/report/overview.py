@@ -64,9 +64,12 @@ class NodeRow:
 
 @dataclass(frozen=True, slots=True)
 class Change:
-    """A change that is not at its end: what was seen of it, the command that goes on with it, and what else there is to
-    say. ``live``: a run is at it just now. ``nodes``: the nodes that it is about. ``goes_on``: whether the command
-    would get on now; if not, ``first`` says what has to be done before. ``commands`` are for what is first."""
+    """An unfinished change: what was ``seen`` of it, the ``command`` that goes on with it, and ``more`` lines of
+    advice.
+
+    ``live``: a run is working on it now. ``nodes``: the nodes that it is about. ``goes_on``: whether the command would
+    get on now; if not, ``first`` says what has to be done before, and ``commands`` do that.
+    """
 
     seen: str
     command: str
@@ -128,8 +131,8 @@ def overview(
 
 
 def _by_hand(view: ClusterView, files: Mapping[str, NodeFiles] | None, found: tuple[Check, ...]) -> Change | None:
-    """A plan of ours that holds ovn-central's rollout, and of which no record is known: somebody types its commands, or
-    this is a text."""
+    """The change of a plan that holds ovn-central's rollout though no run is on record: somebody types its commands, or
+    the cluster was read from text."""
     if not (found and is_held(view)):
         return None
     rest = WaysOut(view, (files or {}).get).rest_of_change()

@@ -151,7 +151,7 @@ def _figures(found: Rehearsal, *, details: bool) -> Iterator[str]:
 
 
 def _gaps(found: Rehearsal) -> str:
-    """What was not tried, of every kind of fault at every step that changes something."""
+    """Which kinds of faults were not tried at which steps that change something; "" if none is missing."""
     if left := [name for name in fault_catalogue.FAULTS if name not in found.troubles]:
         return f"{len(left)} of {len(fault_catalogue.FAULTS)} kinds of faults were left out"
     if steps := found.untried:
@@ -168,8 +168,8 @@ def coverage(tally: Tally, cells: int) -> str:
 
 
 class TimeLeft:
-    """How long ``runs`` runs still take, at the rate of the second half of what was made so far: the first ones wait
-    for processes to start. ``ends``: when the time for them is up, on the monotonic clock."""
+    """How long ``runs`` runs still take. The rate is that of the later half of the runs so far, as the first ones wait
+    for processes to start. ``ends``: when their time is up, on the monotonic clock."""
 
     def __init__(self, runs: int, ends: float | None = None) -> None:
         self._runs = runs

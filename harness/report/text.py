@@ -155,7 +155,7 @@ def status_lines(found: StatusReport, *, wide: bool = False) -> list[str]:
 
 
 def table_lines(found: StatusReport, *, wide: bool = False) -> list[str]:
-    """The databases, and the nodes; unless ``wide``, without what :data:`USUAL` has."""
+    """The tables of databases and nodes; unless ``wide``, without the columns that :data:`USUAL` leaves out."""
     databases = (DATABASE_HEAD, *database_rows(found))
     nodes = (node_head(found), *node_rows(found))
     if not wide:

@@ -72,7 +72,7 @@ def typed_lines(steps: Iterable[Step], view: ClusterView) -> tuple[tuple[str, ..
 
 
 def undone(steps: Iterable[Step], view: ClusterView) -> tuple[str, ...]:
-    """How each step is taken back, in the same words."""
+    """The command that takes each step back, with pods and labels looked up as in :func:`typed_lines`."""
     steps = tuple(steps)
     is_page = _is_page(steps)
 
@@ -108,7 +108,8 @@ def _typed(step: Step, line: str) -> CommandLine:
 
 
 def _look_up(lines: Iterable[str], view: ClusterView) -> Iterator[str]:
-    """``lines``, each pod looked up in a line above the first that needs it: earlier steps have replaced it."""
+    """``lines``, with a line that looks up a pod or the label above the first line that needs it. Names of pods can't
+    be known beforehand, because earlier steps replace them."""
     known, label = None, False
     for line in lines:
         if "$label" in line and not label:
@@ -129,8 +130,8 @@ def _having(view: ClusterView, names: Sequence[str]) -> str:
 
 
 def _label(node: str, added: bool) -> str:
-    """The line, which fails where several labels place ovn-central, and where the platform would give back the label
-    that is taken away (:func:`harness.cluster.placement.is_reserved`)."""
+    """The command that gives ``node`` ovn-central's label, or takes it away. It fails where several labels place
+    ovn-central, and where the platform would give the label back (:func:`harness.cluster.placement.is_reserved`)."""
     edit = "/ ./d" if added else r"/ ./d; /kubernetes\.io\//d; /k8s\.io\//d; s/=.*/-/"
     look = "if that fails: ovnswap explain platform-label"
     return f"""kubectl label node {word(node)} $(echo "$label" | sed '{edit}')  # {look}"""
