@@ -129,7 +129,7 @@ def recover(view: ClusterView, gone: tuple[str, ...], copy: str, look: Look) -> 
         raise not_seen(view, unread, [copy], asked)
     chosen = _chosen(view, lost, copy, asked)
     away = _away(view, [loss for loss in lost if loss.is_lost], gone, files)
-    plan = _plan(view, lost, chosen, tuple(gone), away, asked, copies)
+    plan = _plan(view, lost, chosen, tuple(gone), away, asked, copies, [db for db in further if db in led])
     only = Check("LAST-COPY", WARN, f"{alone} gets the rows of {whole}", "no other copy is given up", evidence=(whole,))
     return replace(plan, checks=(only, *plan.checks)) if alone else plan
 
@@ -374,8 +374,10 @@ def _plan(
     away: tuple[str, ...],
     asked: str,
     copies: Iterable[DatabaseCopy],
+    split: Iterable[Database] = (),
 ) -> Plan:
-    """``asked`` is the command's verb with its options."""
+    """``asked`` is the command's verb with its options. ``split``: databases that are not lost, and whose second
+    cluster is given up. It would start again with ovn-central, and take more rows."""
     databases = tuple(loss.database for loss in lost)
     names = tuple(database.value for database in databases)
     dead = {host for loss in lost for _, host in loss.best.members if not _runs(view, host)}
@@ -388,6 +390,9 @@ def _plan(
     typed: list[Step] = [steps.Backup(database, chosen.name) for database in running]
     founded = [(database, *pair) for database in databases for pair in view.leaders(database)]
     typed += [steps.Backup(database, leader) for database, leader, _ in founded if leader != chosen.name]
+    foreign = [(db, name) for db in split for name, one in view.leaders(db) if health.is_foreign(view, db, one)]
+    rivals = [(db, node) for db, name in foreign for node in others if node.name == name]
+    typed += [steps.Backup(database, node.name) for database, node in rivals]
     typed.append(steps.StopCentral(names, gone, tuple(status.cluster_id or "" for _, _, status in founded)))
     out = [node for node in view.labelled() if node.address != chosen.address and (whole or node.address in dead)]
     typed += [steps.Unlabel(node.name, view.label[0]) for node in out]
@@ -408,22 +413,25 @@ def _plan(
         outside = [node for node in view.nodes if node.name in strays and node not in others]
         out_of_use = [node for node in (*others, *outside) if node.name not in stay]
         typed += [steps.SetOldAside(loss.database, node.name, node.address, view.directory) for node in out_of_use]
+    typed += [steps.SetOldAside(database, node.name, node.address, view.directory, True) for database, node in rivals]
     if whole:
         for number, node in enumerate((chosen, *others), start=1):
             typed += _started(view, node, number)
     else:
         typed += [steps.Label(node.name, *view.label) for node in (chosen, *others) if node not in view.labelled()]
         typed.append(steps.Scale(CENTRAL, len(after)))
-        typed += [steps.AwaitVoter(node.name, node.address, tuple(sorted(dead))) for node in (chosen, *others)]
+        down = tuple(sorted(dead.union(node.address for _, node in rivals)))  # a rival's old id is still a member
+        for node in sorted((chosen, *others), key=lambda one: one.address in down):
+            typed += [steps.RemoveStale(db, node.name, node.address, down) for db, rival in rivals if rival is node]
+            typed.append(steps.AwaitVoter(node.name, node.address, down))
     *clients, end = tell_clients(view, after)  # Deployments restart also where their addresses stay as they are
     typed += [*([steps.ResetAgents()] if Database.SB in databases else []), *clients, *_writers(view, after), end]
     which = " and ".join(names)
     joins = "; then the others join it" + " one by one" * (len(others) > 1) if others else ""
     order = f"{which} from the copy on {chosen.name}, which starts alone{joins}"
     checks = (*_checks(view, lost, away, after, asked), *_passed_over(lost, chosen))
-    return Plan(
-        "guarded", "recover", None, lookup.target(chosen), tuple(typed), order, _notes(view, lost, chosen), checks
-    )
+    notes = _notes(view, lost, chosen, [*((db, name) for db, name, _ in founded), *((db, n.name) for db, n in rivals)])
+    return Plan("guarded", "recover", None, lookup.target(chosen), tuple(typed), order, notes, checks)
 
 
 def _writers(view: ClusterView, told: tuple[str, ...]) -> Iterator[Step]:
@@ -474,8 +482,8 @@ def _passed_over(lost: list[Loss], chosen: Node) -> Iterator[Check]:
             yield Check("LAST-COPY", WARN, seen, why, f"take that one: --copy {loss.best.node}")
 
 
-def _notes(view: ClusterView, lost: list[Loss], chosen: Node) -> tuple[str, ...]:
-    """What will be lost, as far as anybody can know."""
+def _notes(view: ClusterView, lost: list[Loss], chosen: Node, leaders: list[tuple[Database, str]]) -> tuple[str, ...]:
+    """What will be lost, as far as anybody can know. ``leaders``: the nodes that lead a cluster which is stopped."""
     notes = []
     for loss in lost:
         own = loss.on(chosen.name) or loss.best
@@ -492,13 +500,12 @@ def _notes(view: ClusterView, lost: list[Loss], chosen: Node) -> tuple[str, ...]
             behind = own.index - own.commit
             last = "its last entry" if behind == 1 else f"its last {behind} entries"
             notes.append(f"{loss.database}: {last} may never have been acknowledged, and will be kept")
-    for loss in lost:
-        notes += [
-            f"{loss.database}: rows that clients have written to the cluster that {leader} founded are in its "
-            "backup, and nowhere else (apply counts them)"
-            for leader, _ in view.leaders(loss.database)
-            if leader != chosen.name
-        ]
+    notes += [
+        f"{database}: rows that clients have written to the cluster that {leader} founded are in its "
+        "backup, and nowhere else (apply counts them)"
+        for database, leader in leaders
+        if leader != chosen.name
+    ]
     if away := sorted({view.name_at(host) for loss in lost for _, host in loss.missing if not _runs(view, host)}):
         notes.append(
             f"switch off {' and '.join(away)}: a server that goes on there serves its clients beside the new cluster"

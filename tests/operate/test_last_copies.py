@@ -251,3 +251,31 @@ def test_a_second_cluster_that_has_taken_in_the_newcomer_is_still_the_one_to_sto
     )
     run(lab, make(Wanted("guarded", "recover", B), view, lab.files))
     assert {(db, one.cluster_id) for db in Database for _, one in lab.view().statuses(db)} == {*clusters.items()}
+
+
+def test_a_recovery_of_sb_stops_the_second_cluster_of_nb_as_well():
+    """It would start again with ovn-central, and take rows for the ten minutes that the next step waits."""
+    with closing(executors.create("sim", ClusterSpec(members=3, versions=RECENT))) as lab:
+        lab.client().start()
+        hurt(lab, 20)
+        cluster, rows = lab.view().cluster_id(NB), lab.client().history().acknowledged(NB)
+        hurt(lab, 120, (FaultKind.WIPE, B), (FaultKind.CRASH, B))
+        plan = make(Wanted("guarded", "repair", B), lab.view(), lab.files)
+        at = next(number for number, step in enumerate(plan.steps) if step.title.startswith("remove the old sb"))
+        run(lab, replace(plan, steps=plan.steps[:at]))
+        while (leader := lab.view().leader(NB)[0]) != A:
+            lab.move_leadership(NB, leader)
+            lab.sleep(10)
+        hurt(lab, 300, (FaultKind.WIPE, A), (FaultKind.CRASH, A))
+        assert dict(lab.view().statuses(NB))[A].cluster_id != cluster
+        plan, began = make(Wanted("guarded", "recover", C), lab.view(), lab.files), lab.now()
+        assert any(
+            note.startswith(f"nb: rows that clients have written to the cluster that {A}") for note in plan.notes
+        )
+        titles = [step.title for step in plan.steps]
+        assert titles.index(f"back up nb of {A}") < titles.index("stop ovn-central")
+        run(lab, plan)
+        assert lab.now() - began < 200
+        assert health.all_problems(lab.view()) == []
+        assert {status.cluster_id for _, status in lab.view().statuses(NB)} == {cluster}
+        assert frozenset() < set(rows) <= lab.rows(NB, A)
