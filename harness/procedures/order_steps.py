@@ -45,11 +45,11 @@ def found(view: ClusterView, after: tuple[str, ...]) -> Found:
     steered = rollout_order.has_deletion_cost(view)
     deletes = plan_checks.version(view, kick_first=True)[0].verdict != preflight.OK
     both = first.nb & first.sb
-    has_data = (env for env, listed in lists.items() if listed and both >> hosts.index(listed[0]) & 1)
-    earlier = frozenset(env for env in has_data if not env >> len(hosts) + 1)
+    firsts = frozenset((env, hosts.index(listed[0])) for env, listed in lists.items() if listed)
+    earlier = frozenset(env for env, node in firsts if both >> node & 1 and not env >> len(hosts) + 1)
     alone = (first.nb | first.sb).bit_count() < 2  # its pod could not be kept for last twice
     for bad in dict.fromkeys((deletes and not alone, False)):
-        change = Change(first, _mask(hosts, after), _mask(hosts, down), steered, bad, True, earlier)
+        change = Change(first, _mask(hosts, after), _mask(hosts, down), steered, bad, True, earlier, firsts)
         made = Found(change, hosts, best(change), lists)
         if made.order.steps:
             break
@@ -75,12 +75,19 @@ def seen(view: ClusterView, after: tuple[str, ...]) -> tuple[tuple[str, ...], St
     listed = [host for one in kinds for host in _addresses(one)]
     hosts = tuple(dict.fromkeys([*listed, *after, *nb, *sb, *labelled, *(pod.address for pod in pods if pod.address)]))
 
-    def made(one: Workload | Pod) -> int:
+    def listing(one: Workload | Pod) -> int:
         """Its NODE_IPS; in another order than ``after``, or with another change, it is one more kind."""
         other = {*_addresses(one)} == {*after} and one.env.get("NODE_IPS") != join_list(after)
         strange = any(one.env.get(name) != value for name, value in central.env.items() if name != "NODE_IPS")
         strange |= isinstance(one, Pod) and one.behind
         return _mask(hosts, _addresses(one)) | other << len(hosts) | strange << len(hosts) + 1
+
+    def made(one: Workload | Pod) -> int:
+        """Outdated pods of two ReplicaSets are two kinds, even with the same addresses: the bigger set shrinks."""
+        if (env := listing(one)) in (listing(central), _mask(hosts, after)) or not isinstance(one, Pod):
+            return env
+        sets = dict.fromkeys(pod.template for pod in pods if listing(pod) == env)
+        return env | [*sets].index(one.template) << len(hosts) + 2
 
     there = {pod.address: made(pod) for pod in pods if pod.node}
     waiting = [made(pod) for pod in pods if not pod.node]
@@ -172,8 +179,8 @@ class Writer:
                 yield steps.Unlabel(name, self._view.label[0])
             case Verb.LABEL | Verb.SCALE if command.verb is Verb.LABEL or what > state.replicas:
                 yield steps.Label(name, *self._view.label) if name else steps.Scale(CENTRAL, what)
-                for node in placed:
-                    is_member, at = (state.nb | state.sb) >> node & 1, self._name(node)
+                for node in placed:  # a pod of an old ReplicaSet that lists its node joins without a rollout
+                    is_member, at = (then.nb | then.sb) >> node & 1, self._name(node)
                     yield steps.AwaitVoter(at, self._hosts[node]) if is_member else steps.AwaitPodOn(at)
             case Verb.SCALE:
                 rolled = [node for node in self._change.nodes if state.pods[node] != then.pods[node] != 0]

@@ -102,7 +102,8 @@ class Change:
 
     ``steered``: Kubernetes heeds the deletion cost of a pod. ``deletes``: a leader that has fewer servers than NODE_IPS
     has addresses deletes its database. ``careful``: only what the guarded steps would do, otherwise also what the
-    documentation does. ``earlier``: each NODE_IPS that pods have and that `rollout undo` may bring back.
+    documentation does. ``earlier``: each NODE_IPS that pods have and that `rollout undo` may bring back. ``firsts``:
+    each NODE_IPS in use, with the node that it begins with.
     """
 
     first: State
@@ -112,6 +113,7 @@ class Change:
     deletes: bool = False
     careful: bool = False
     earlier: frozenset[int] = frozenset()
+    firsts: frozenset[tuple[int, int]] = frozenset()
 
     @property
     def nodes(self) -> range:
@@ -133,6 +135,13 @@ class Change:
         """The nodes that may lead, and that a client does not know: its writes would wait."""
         return self.live(state) & (state.nb | state.sb) & ~state.known
 
+    def founds(self, before: State, after: State) -> bool:
+        """Whether a server starts without a file as the first of its NODE_IPS, which lacks a member. If that member
+        leads, the start script finds no leader, and founds a second cluster."""
+        starts = self.live(after) & ~self.live(before) & ~(before.nb & before.sb)
+        members = before.nb | before.sb
+        return any(starts >> node & 1 and after.pods[node] == env and members & ~env for env, node in self.firsts)
+
     def outdated(self, state: State) -> list[int]:
         return [node for node in self.nodes if state.pods[node] not in (0, state.listed)]
 
@@ -153,7 +162,7 @@ class Change:
         if not self.careful:
             return found
         found = [step for step in found if self._is_allowed(state, step.command) and not _by_chance(state, step.state)]
-        found = [step for step in found if not self.unheard(step.state)]
+        found = [step for step in found if not self.unheard(step.state) and not self.founds(state, step.state)]
         kicks = [step for step in found if step.command.verb in (Verb.KICK_NB, Verb.KICK_SB)]
         return kicks if kicks and (state.nb ^ state.sb) & ~self.after else found  # nothing comes between nb and sb
 

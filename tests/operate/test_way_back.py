@@ -1,0 +1,89 @@
+"""A replacement is undone from the middle of its rollout, where the pods are of several ReplicaSets."""
+
+from __future__ import annotations
+
+from contextlib import closing
+from dataclasses import replace
+
+import pytest
+from support_cluster import Operators
+from support_door import RECENT
+
+from harness import executors
+from harness.cluster import CENTRAL, DATABASES, Database, health
+from harness.cluster.spec import ClusterSpec
+from harness.procedures.wanted import Wanted, make
+from harness.runner.runner import run
+
+A, B, C, D = (f"kube-ovn-control-plane{number}" for number in ("", 2, 3, 4))
+
+
+@pytest.fixture
+def lab():
+    with closing(executors.create("sim", ClusterSpec(members=3, spares=1, versions=RECENT))) as made:
+        yield made
+
+
+def planned(lab, old, new):
+    plan = make(Wanted("guarded", "replace", old, new), lab.view(), lab.files)
+    assert not plan.refusals
+    return plan
+
+
+def run_until(lab, plan, title):
+    """The first step with that title is the last one."""
+    run(lab, replace(plan, steps=plan.steps[: [step.title for step in plan.steps].index(title) + 1]))
+    lab.sleep(60)
+
+
+def set_image(lab, release):
+    box = {"name": CENTRAL, "image": f"kubeovn/kube-ovn:{release}"}
+    patch = {"spec": {"template": {"spec": {"containers": [box]}}}}
+    lab.kube.store.patch("Deployment", "kube-system", CENTRAL, patch, manager="helm")
+    lab.sleep(60)
+
+
+def let_lead(lab, node):
+    for _ in range(10):
+        if (leader := lab.view().leader(Database.NB)[0]) == node:
+            return
+        lab.move_leadership(Database.NB, leader)
+        lab.sleep(10)
+    raise AssertionError(f"{node} does not get the lead")
+
+
+def members(lab):
+    assert health.all_problems(lab.view()) == []
+    return set(map(lab.view().name_at, health.all_member_hosts(lab.view())))
+
+
+def test_a_node_that_joins_with_a_pod_of_the_old_template_votes_before_the_other_is_kicked(lab):
+    run_until(lab, planned(lab, C, D), "scale ovn-central to 3")
+    set_image(lab, "v1.13.16")
+    back = planned(lab, D, C)  # the restarts were foreseen with two members, and refused
+    titles = [step.title for step in back.steps]
+    assert titles.index(f"await {C}'s vote in nb and sb") < titles.index("remove 172.18.0.6 from nb")
+    run(lab, back)
+    assert members(lab) == {A, B, C}
+
+
+def test_the_first_node_does_not_come_back_with_a_list_that_lacks_the_leader(lab, tmp_path, monkeypatch):
+    """A pod of the old template would find no leader among its NODE_IPS, and found a second cluster."""
+    operators, quietly = Operators(lab, tmp_path, monkeypatch), ("--yes", "--no-writes")
+    clusters = {(database, lab.view().cluster_id(database)) for database in DATABASES}
+    operators.killed_at("roll pod 2 of 3", "apply", "replace", A, "--with", D, *quietly)
+    let_lead(lab, D)
+    undone = operators.type("abort", "--back", *quietly)
+    assert undone.exit_code == 0, undone.output
+    assert members(lab) == {A, B, C}
+    assert {(db, one.cluster_id) for db in DATABASES for _, one in lab.view().statuses(db)} == clusters
+
+
+def test_pods_of_two_replica_sets_with_the_same_addresses_are_not_taken_for_one(lab):
+    """A scale-in would take a member's pod, and was refused again and again."""
+    run_until(lab, planned(lab, C, D), "scale ovn-central to 3")
+    set_image(lab, "v1.13.16")
+    run_until(lab, planned(lab, D, C), "roll pod 1 of 4")
+    set_image(lab, "v1.13.17")
+    run(lab, planned(lab, D, C))
+    assert members(lab) == {A, B, C}
