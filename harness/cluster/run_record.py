@@ -114,12 +114,16 @@ def unfinished(records: Iterable[RunRecord]) -> RunRecord | None:
 
 def put(records: Iterable[RunRecord], new: RunRecord) -> tuple[RunRecord, ...]:
     """``records`` with ``new`` as the last one, in place of its earlier state. Open runs on the same nodes become
-    ``continued``, also on nodes that a recovery calls gone."""
+    ``continued``, also on nodes that a recovery calls gone. A change of members stays open after a recovery from the
+    copy on one of its nodes, and after a repair of its newcomer."""
     kept = []
-    nodes = {new.node, new.spare, *new.gone} - {""}
     for record in records:
         if record.run_id == new.run_id:
             continue
+        nodes = {new.node, new.spare} - {""}
+        if new.verb in ("repair", "recover") and record.verb in ("remove", "add", "replace"):
+            nodes &= {record.node} if new.verb == "repair" and record.verb != "add" else set()
+        nodes.update(new.gone)
         taken = record.is_open and not nodes.isdisjoint({record.node, record.spare})
         kept.append(replace(record, state=CONTINUED) if taken else record)
     return (*kept, new)

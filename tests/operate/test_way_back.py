@@ -11,6 +11,8 @@ from support_door import RECENT
 
 from harness import executors
 from harness.cluster import CENTRAL, DATABASES, Database, health
+from harness.cluster.faults import Fault, FaultKind
+from harness.cluster.run_record import RunRecord, put
 from harness.cluster.spec import ClusterSpec
 from harness.procedures.wanted import Wanted, make
 from harness.runner.runner import run
@@ -87,3 +89,33 @@ def test_pods_of_two_replica_sets_with_the_same_addresses_are_not_taken_for_one(
     set_image(lab, "v1.13.17")
     run(lab, planned(lab, D, C))
     assert members(lab) == {A, B, C}
+
+
+def test_the_way_back_goes_on_after_a_repair_of_the_node_that_has_come_back(lab, tmp_path, monkeypatch):
+    operators, quietly = Operators(lab, tmp_path, monkeypatch), ("--yes", "--no-writes")
+    operators.killed_at("confirm NODE_IPS", "apply", "replace", C, "--with", D, *quietly)
+    operators.killed_at("clear the files", "abort", "--back", *quietly)
+    for kind in (FaultKind.WIPE, FaultKind.CRASH):
+        lab.inject(Fault(kind, (C,)))
+    lab.sleep(120)
+    assert "every step was done" in operators.type("apply", "repair", C, *quietly).output
+    undone = operators.type("abort", "--back", *quietly)
+    assert undone.exit_code == 0, undone.output
+    assert members(lab) == {A, B, C}
+
+
+@pytest.mark.parametrize(
+    ("change", "later", "stays_open"),
+    [
+        (("replace", C, D), RunRecord("2", "repair", D), True),
+        (("add", D), RunRecord("2", "repair", D), True),
+        (("replace", C, D), RunRecord("2", "repair", C), False),
+        (("remove", C), RunRecord("2", "repair", C), False),
+        (("replace", C, D), RunRecord("2", "recover", C), True),
+        (("replace", C, D), RunRecord("2", "recover", A, gone=(D,)), False),
+        (("repair", C), RunRecord("2", "recover", C), False),
+        (("replace", C, D), RunRecord("2", "remove", D), False),
+    ],
+)
+def test_which_later_run_takes_over_what_a_run_has_left(change, later, stays_open):
+    assert put([RunRecord("1", *change)], later)[0].is_open is stays_open
