@@ -12,15 +12,16 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Protocol
 
-from harness.cluster import DATABASES, ClusterView, rollout_order
+from harness.cluster import CENTRAL, DATABASES, ClusterView, rollout_order
 from harness.cluster.addresses import is_ip
 from harness.diagnosis import forbidding
 from harness.errors import Inconclusive, Interrupted, OvnswapError, Refused, StepFailed, StoppedSafe
 from harness.executor import Executor, WaitTimeout
-from harness.procedures.plan import Plan
+from harness.procedures.plan import Plan, unknown_to_writers
 from harness.procedures.ways_out import WaysOut
 from harness.runner.journal import Journal
 from harness.steps import Backup, PauseRollout, ResumeRollout, Step
+from harness.steps.leadership import hand_over
 from harness.steps.rollout import hold
 
 CHANGES = ("remove", "add", "replace")
@@ -132,6 +133,7 @@ class Runner:
         self._size = 0
         self._begun: Step | None = None
         self._clusters: set[str | None] = set()
+        self._held: list[Step] = []
 
     def run(self) -> RunResult:
         """Run every step.
@@ -167,14 +169,18 @@ class Runner:
         except OvnswapError as error:
             self._note("stopped", error=type(error).__name__, seen=error.seen, why=error.why, todo=error.todo)
             self._hold()
+            if self._changed and self._clusters and isinstance(error, StepFailed):
+                with suppress(OvnswapError):  # somebody may have put the clients' addresses back: their writes wait
+                    for host in sorted(unknown_to_writers(view := self._executor.view())):
+                        hand_over(self._executor, view.name_at(host))
             raise
         ended = self._executor.now()
         self._note("finished", at=ended)
         return RunResult(self._plan, tuple(self._outcomes), started, ended)
 
     def _hold(self) -> None:
-        """Somebody else may have let the rollout go that this plan holds."""
-        done = [one.step for one in self._outcomes if one.outcome != "failed"]
+        """Somebody else may have let the rollout go that this plan holds, or took over from a run that held it."""
+        done = [*self._held, *(one.step for one in self._outcomes if one.outcome != "failed")]
         last = next((one for one in reversed(done) if isinstance(one, PauseRollout | ResumeRollout)), None)
         if not isinstance(last, PauseRollout):
             return
@@ -195,6 +201,7 @@ class Runner:
         view = self._executor.view()  # a person may have taken an hour for the answer
         if number == 1 and self._plan.procedure == "guarded" and self._plan.verb in (*CHANGES, "repair"):
             self._clusters = {status.cluster_id for db in DATABASES for _, status in view.statuses(db)}
+            self._held = [pause for pause in [PauseRollout(CENTRAL)] if pause.satisfied(view)]
         if step.satisfied(view):
             self._finish(number, step, "skipped", started, "")
             return
@@ -218,7 +225,8 @@ class Runner:
         self._finish(number, step, "done", started, reply)
 
     def _do(self, number: int, step: Step, view: ClusterView) -> str:
-        for attempt in range(1, ATTEMPTS + 1):
+        attempt = 1
+        while True:
             view = self._allowed(number, step, view)
             if not step.read_only:
                 self._changed = True
@@ -226,14 +234,12 @@ class Runner:
             reply = step.act(self._executor, view)
             try:
                 self._await(number, step)
+                return reply.text if reply is not None else ""
             except WaitTimeout:
                 view = self._executor.view()
                 if not step.repeatable or attempt == ATTEMPTS or step.blocked(view) is not None:
                     raise
-                self._note("again", number=number, attempt=attempt + 1, at=self._executor.now())
-            else:
-                return reply.text if reply is not None else ""
-        raise AssertionError("the last attempt returns or raises")
+            self._note("again", number=number, attempt=(attempt := attempt + 1), at=self._executor.now())
 
     def _allowed(self, number: int, step: Step, view: ClusterView) -> ClusterView:
         """Wait until the precondition holds; returns the view in which it does."""

@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from support_cluster import Operators
 from support_door import RECENT, lab, real, through_the_door  # noqa: F401
 
 from harness.cluster import CENTRAL, Database, health, rollout_order
@@ -301,3 +302,26 @@ def test_no_pod_is_replaced_after_a_member_was_lost_while_min_ready_seconds_pass
     session = JudgedSession(real, plan=plan)
     assert session.attempt(plan, watch=watch).how == "stopped"
     assert (held(lab), session.lowest) == (True, {"nb": 0, "sb": 0})
+
+
+def test_a_run_that_stops_leaves_no_leader_whom_the_writers_do_not_know(operators: Operators) -> None:
+    """A chart's upgrade has put the lists back, and the newcomer leads: no write would get through until `resume`."""
+    lab, old, new = operators.lab, "kube-ovn-control-plane3", "kube-ovn-control-plane4"
+    before, done = ",".join(lab.view().node_ips), []
+
+    def upgrade() -> None:
+        for _ in range(10):
+            if not done and (leader := lab.view().leader(Database.NB)[0]) != new:
+                lab.move_leadership(Database.NB, leader)
+                lab.sleep(10.0)
+        for name, variable in () if done else ((CENTRAL, "NODE_IPS"), ("kube-ovn-controller", "OVN_DB_IPS")):
+            box = {"name": name, "env": [{"name": variable, "value": before}]}
+            patch = {"spec": {"template": {"spec": {"containers": [box]}}}}
+            lab.kube.store.patch("Deployment", "kube-system", name, patch, manager="helm")
+        done.append(lab.view().leader(Database.NB)[0])
+
+    operators.killed_at("await NotReady", "apply", "replace", old, "--with", new, "--yes", "--no-writes")
+    operators.before("scale", upgrade)
+    assert "was changed meanwhile by helm" in operators.type("resume", "--yes", "--no-writes").output
+    assert done[0] == new
+    assert new not in [lab.view().leader(database)[0] for database in Database]

@@ -119,3 +119,12 @@ def test_the_way_back_goes_on_after_a_repair_of_the_node_that_has_come_back(lab,
 )
 def test_which_later_run_takes_over_what_a_run_has_left(change, later, stays_open):
     assert put([RunRecord("1", *change)], later)[0].is_open is stays_open
+
+
+def test_a_run_that_is_taken_up_holds_the_rollout_before_its_own_pause(lab, tmp_path, monkeypatch):
+    operators, quietly = Operators(lab, tmp_path, monkeypatch), ("--yes", "--no-writes")
+    operators.killed_at("from sb", "apply", "replace", C, "--with", D, *quietly)
+    let_go = {"spec": {"paused": None}}
+    operators.before("label_node", lambda: lab.kube.store.patch("Deployment", "kube-system", CENTRAL, let_go))
+    assert "was changed meanwhile" in operators.type("resume", *quietly).output
+    assert lab.view().workload(CENTRAL).paused
