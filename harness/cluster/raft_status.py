@@ -23,6 +23,10 @@ from harness.cluster import MemberStatus, PeerConnection, PendingServer, ServerE
 from harness.cluster.addresses import is_raft_address
 from harness.util.terminal_text import plain_lines
 
+TAKEN_ON = ("started removal", "sent removal request")
+"""How answers of ``cluster/kick`` begin that mean success. A leader that is told to kick itself answers nothing, and
+leaves (ovsdb/raft.c)."""
+
 
 class StatusError(ValueError):
     """The text is no status.

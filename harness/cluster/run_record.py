@@ -3,7 +3,9 @@ journal, so that the next operator, on any machine, can go on."""
 
 from __future__ import annotations
 
+import getpass
 import json
+import os
 from collections.abc import Iterable, Mapping
 from contextlib import suppress
 from dataclasses import asdict, dataclass, fields, replace
@@ -127,6 +129,13 @@ def put(records: Iterable[RunRecord], new: RunRecord) -> tuple[RunRecord, ...]:
         taken = record.is_open and not nodes.isdisjoint({record.node, record.spare})
         kept.append(replace(record, state=CONTINUED) if taken else record)
     return (*kept, new)
+
+
+def user() -> str:
+    """The name of the user who runs this."""
+    with suppress(KeyError, OSError):
+        return getpass.getuser()
+    return str(os.getuid())
 
 
 def utc_now() -> str:

@@ -7,6 +7,7 @@ from dataclasses import replace
 import click
 
 from harness.cluster import ClusterView
+from harness.cluster.run_record import user
 from harness.commands import cluster, operate
 from harness.commands.help_text import SectionCommand
 from harness.commands.option_values import ClusterOptions
@@ -15,7 +16,7 @@ from harness.commands.output import say
 from harness.commands.past_runs import describe, last_left, reverse, ways_on
 from harness.commands.resume import close, on_a_cluster
 from harness.commands.run_options import Run
-from harness.commands.running import conclude, user
+from harness.commands.running import conclude
 from harness.errors import NothingToDo, OvnswapError, Refused, StoppedSafe
 from harness.procedures.plan import Plan
 from harness.procedures.wanted import Wanted, make

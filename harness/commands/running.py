@@ -3,8 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-import getpass
-import os
 import socket
 from collections.abc import Mapping
 from dataclasses import dataclass
@@ -14,7 +12,7 @@ from typing import TYPE_CHECKING
 import click
 
 from harness.cluster import ClusterView
-from harness.cluster.run_record import RunRecord, utc_now
+from harness.cluster.run_record import RunRecord, user, utc_now
 from harness.commands.control import RunControl
 from harness.commands.output import ReaderGone, deliver, may_redraw, progress_console, say, write
 from harness.commands.run_options import Run
@@ -165,14 +163,6 @@ def record_of(how: Run, backend: str, plan: Plan, view: ClusterView) -> RunRecor
         members=tuple(node.name for node in view.nodes if node.address in view.node_ips),
         began=utc_now(),
     )
-
-
-def user() -> str:
-    """The name of the user who runs this."""
-    try:
-        return getpass.getuser()
-    except (KeyError, OSError):
-        return str(os.getuid())
 
 
 def reporter_of(plan: Plan, control: RunControl, view: ClusterView, log: Path) -> Reporter:

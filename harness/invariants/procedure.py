@@ -8,6 +8,7 @@ from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, MemberSta
 from harness.cluster.addresses import host_of, split_list
 from harness.cluster.forecast import Standing
 from harness.cluster.health import majority
+from harness.cluster.raft_status import TAKEN_ON
 from harness.cluster.rollout_order import BRAKE
 from harness.invariants.base import EndState, Grade, Property
 from harness.invariants.ghost_state import ServerHistory
@@ -203,9 +204,6 @@ class KickPrecondition(Property):
                 found.append("no other live server has all that is committed")
         for problem in found:
             self.broken(f"{database}: kick of {host}: {problem}", database)
-
-
-TAKEN_ON = ("started removal", "sent removal request")
 
 
 class KickConfirmed(Property):

@@ -115,9 +115,7 @@ class ExecutorWrapper:
 
     # -- time ---------------------------------------------------------------------------------------------------
 
-    def wait(self, condition: Callable[[], T | None], timeout: float, reason: str) -> T:
-        return self.inner.wait(condition, timeout, reason)
-
+    wait = _passes(Executor.wait)
     sleep = _passes(Executor.sleep)
     close = _passes(Executor.close)
 

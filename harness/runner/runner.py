@@ -14,6 +14,7 @@ from typing import Any, Protocol
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, rollout_order
 from harness.cluster.addresses import is_ip
+from harness.cluster.raft_status import TAKEN_ON as TAKEN_ON  # noqa: PLC0414
 from harness.diagnosis import forbidding
 from harness.errors import Inconclusive, Interrupted, OvnswapError, Refused, StepFailed, StoppedSafe
 from harness.executor import Executor, WaitTimeout
@@ -55,10 +56,6 @@ class StepOutcome:
 
 GO_ON = "look with `ovnswap status`, mend what it names, then run the same command again: it goes on from here"
 """What to do after a run that stopped half-way, unless the step has better advice."""
-
-TAKEN_ON = ("started removal", "sent removal request to leader")
-"""Answers of ``cluster/kick`` that mean success. A leader that is told to kick itself answers nothing, and leaves
-(ovsdb/raft.c)."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -85,8 +85,7 @@ class RestartOutdated(Goal):
             return None
         if left := _outdated(view, self.workload):
             return f"pod {left[0].name} has the old addresses"
-        pods = view.pods_of(workload.app)
-        if not pods and workload.replicas:  # of a file that lacks them nothing follows
+        if not (pods := view.pods_of(workload.app)) and workload.replicas:  # of a file that lacks them nothing follows
             return f"no pod of {self.workload} is listed"
         return next((f"pod {pod.name} is not Ready" for pod in pods if on_live_node(view, pod) and not pod.ready), None)
 

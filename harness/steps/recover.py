@@ -216,16 +216,6 @@ def _same(file: str, digest: str) -> BackupFile:
     return found
 
 
-def _convert(view: ClusterView, database: Database, file: str) -> str:
-    """What brings a backup to the schema that the servers have today (ovsdb-tool(1)). The one that OVN installs has
-    ephemeral columns, which no cluster has."""
-    schema = f"ovn-{database}.ovsschema"
-    pod = next((pod.name for pod in view.pods_of(CENTRAL) if pod.ready), None) or lines.placeholder("POD")
-    socket = f"unix:/var/run/ovn/ovn{database}_db.sock"
-    get = lines.in_pod(view, pod, f"ovsdb-client --no-leader-only get-schema {socket} {database.schema}")
-    return f"{get} >{schema} && ovsdb-tool convert {word(file)} {schema} {word(f'{file}.converted')}"
-
-
 @dataclass(frozen=True)
 class CompareBackup(Step):
     """Hold the backup against the database of today: it must be of the same installation. Says how many rows each
@@ -269,7 +259,12 @@ class CompareBackup(Step):
                 todo="name a backup of this one. Where the databases began anew after a total loss, northd has drawn a "
                 f"new {IDENTITY}, and this is the right backup: {taken}; then the same again",
             )
-        todo = f"{_convert(view, self.database, self.file)}, then name the file that this writes"
+        # The servers' own schema: the one that OVN installs has ephemeral columns, which no cluster has.
+        schema, socket = f"ovn-{self.database}.ovsschema", f"unix:/var/run/ovn/ovn{self.database}_db.sock"
+        pod = next((pod.name for pod in view.pods_of(CENTRAL) if pod.ready), None) or lines.placeholder("POD")
+        get = lines.in_pod(view, pod, f"ovsdb-client --no-leader-only get-schema {socket} {self.database.schema}")
+        convert = f"ovsdb-tool convert {word(self.file)} {schema} {word(f'{self.file}.converted')}"
+        todo = f"{get} >{schema} && {convert}, then name the file that this writes"
         if backup.schema != now.schema:
             seen = f"{self.file} has schema {backup.schema}, {self.database} has {now.schema}"
             raise Refused(seen, why="it was made with another release of OVN", todo=todo)

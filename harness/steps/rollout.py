@@ -240,13 +240,6 @@ def _next_victim(view: ClusterView) -> Pod | None:
     return rollout_order.next_victim(view, central) if (central := view.workload(CENTRAL)) is not None else None
 
 
-def _braked_for(view: ClusterView) -> float:
-    """Seconds for which minReadySeconds keeps the rollout from its next pod; no more, whatever a node's clock says."""
-    brake = central.min_ready_seconds if (central := view.workload(CENTRAL)) is not None and central.paused else 0
-    new = (pod for pod in view.pods_of(CENTRAL) if central is not None and rollout_order.is_updated(pod, central))
-    return brake - max(0.0, min((view.at - pod.ready_since for pod in new if pod.ready_since), default=brake))
-
-
 @dataclass(frozen=True)
 class RollNextPod(Step):
     """Let the paused rollout replace exactly one pod, and hold it again until raft is whole.
@@ -418,7 +411,10 @@ class RollNextPod(Step):
         )
 
     def act(self, executor: Executor, view: ClusterView) -> None:
-        if self.stage(view) is Stage.OUTDATED and (left := _braked_for(view)) > 0:
+        brake = central.min_ready_seconds if (central := view.workload(CENTRAL)) is not None and central.paused else 0
+        new = (pod for pod in view.pods_of(CENTRAL) if central is not None and rollout_order.is_updated(pod, central))
+        ready_for = min((view.at - pod.ready_since for pod in new if pod.ready_since), default=brake)
+        if self.stage(view) is Stage.OUTDATED and (left := brake - max(0.0, ready_for)) > 0:  # a node's clock may err
             with suppress(WaitTimeout):  # while it is held: once let go, it takes its pod whoever is lost meanwhile
                 executor.wait(lambda: self.tend(executor, executor.view()), left, "minReadySeconds to pass")
             executor.wait(lambda: self.blocked(executor.view()) is None, SETTLE, "all other servers to be in order")

@@ -10,7 +10,6 @@ another machine, and takes a request to stop, which the holder finds when it ren
 
 from __future__ import annotations
 
-import getpass
 import os
 import socket
 import threading
@@ -23,7 +22,7 @@ from pathlib import Path
 
 from harness.cluster import run_record
 from harness.cluster.kube_objects import moment
-from harness.cluster.run_record import RunRecord
+from harness.cluster.run_record import RunRecord, user
 from harness.errors import BadInput, Locked, StepFailed
 from harness.executors.door import Object
 from harness.executors.kube.api import FIELD_MANAGER, PAUSE, Api, Failure
@@ -206,7 +205,7 @@ class Lock:
     def _write(self, item: Object | None, *, taken_over: bool = False) -> None:
         """Create the Lease, or replace the version ``item``. Raises :class:`Failure`: 409 if somebody was faster."""
         began = _elapsed()  # the machine may sleep before it reads the answer
-        facts = {"run-id": self.run_id, "host": socket.gethostname(), "pid": str(os.getpid()), "who": _who()}
+        facts = {"run-id": self.run_id, "host": socket.gethostname(), "pid": str(os.getpid()), "who": user()}
         notes = {_PREFIX + key: value for key, value in (facts | {"pids": _pids(), "step": self.step}).items()}
         if self.runs:
             own = self.run_id, run_record.RUNNING
@@ -343,9 +342,3 @@ def _micro(moment_: datetime) -> str:
     """A MicroTime for a Lease, never a whole second: some releases of the client drop the zeros, and the API server
     refuses such a time."""
     return moment_.replace(microsecond=moment_.microsecond or 1).strftime("%Y-%m-%dT%H:%M:%S.%fZ")
-
-
-def _who() -> str:
-    with suppress(KeyError, OSError):
-        return getpass.getuser()
-    return str(os.getuid())
