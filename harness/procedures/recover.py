@@ -386,8 +386,7 @@ def _plan(
     others = [node for node in others if node.address != chosen.address and node.ready]
     whole = len(databases) == len(DATABASES) and all(loss.is_lost or len(loss.best.members) == 1 for loss in lost)
     after = (chosen.address, *(node.address for node in others))
-    running = [database for database in databases if chosen.name in dict(view.statuses(database))]
-    typed: list[Step] = [steps.Backup(database, chosen.name) for database in running]
+    typed: list[Step] = [steps.Backup(db, chosen.name) for db in databases if chosen.name in dict(view.statuses(db))]
     founded = [(database, *pair) for database in databases for pair in view.leaders(database)]
     typed += [steps.Backup(database, leader) for database, leader, _ in founded if leader != chosen.name]
     foreign = [(db, name) for db in split for name, one in view.leaders(db) if health.is_foreign(view, db, one)]
@@ -398,10 +397,8 @@ def _plan(
     typed += [steps.Unlabel(node.name, view.label[0]) for node in out]
     typed += listing(view, after)
     for loss in lost:
-        own = loss.on(chosen.name)
-        if own is None or not loss.is_lost:
-            continue
-        if own.is_kept or [host for _, host in own.members] != [chosen.address]:  # a sole member starts by itself
+        own = loss.on(chosen.name)  # a sole member starts by itself
+        if own and loss.is_lost and (own.is_kept or [host for _, host in own.members] != [chosen.address]):
             source = own.name if own.is_kept else ""
             typed.append(steps.FoundCluster(loss.database, chosen.name, chosen.address, view.directory, source))
     for loss in lost:
@@ -426,9 +423,8 @@ def _plan(
             typed.append(steps.AwaitVoter(node.name, node.address, down))
     *clients, end = tell_clients(view, after)  # Deployments restart also where their addresses stay as they are
     typed += [*([steps.ResetAgents()] if Database.SB in databases else []), *clients, *_writers(view, after), end]
-    which = " and ".join(names)
     joins = "; then the others join it" + " one by one" * (len(others) > 1) if others else ""
-    order = f"{which} from the copy on {chosen.name}, which starts alone{joins}"
+    order = f"{' and '.join(names)} from the copy on {chosen.name}, which starts alone{joins}"
     checks = (*_checks(view, lost, away, after, asked), *_passed_over(lost, chosen))
     notes = _notes(view, lost, chosen, [*((db, name) for db, name, _ in founded), *((db, n.name) for db, n in rivals)])
     return Plan("guarded", "recover", None, lookup.target(chosen), tuple(typed), order, notes, checks)
