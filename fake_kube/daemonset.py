@@ -61,8 +61,7 @@ class DaemonSetController(Watcher):
         if daemonset is None or "deletionTimestamp" in daemonset.item["metadata"]:
             return
         nodes = [node for node in self._api.nodes.values() if daemonset.template.selector.matches(node.labels)]
-        daemonset.status = self._status(daemonset, nodes)
-        daemonset.replicas = daemonset.status.desired
+        daemonset.replicas = len(nodes)
         daemonset.observed = daemonset.generation
         settled = self._manage(daemonset, nodes)
         if settled and daemonset.strategy == "RollingUpdate":
@@ -70,9 +69,8 @@ class DaemonSetController(Watcher):
                 self._surge(daemonset, nodes)
             else:
                 self._replace(daemonset, nodes)
-        daemonset.status = self._status(daemonset, nodes)
+        daemonset.status = counts = self._status(daemonset, nodes)
         # Into the object, if it is another one.
-        counts = daemonset.status
         status = {
             "currentNumberScheduled": counts.current,
             "desiredNumberScheduled": counts.desired,

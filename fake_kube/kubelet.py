@@ -54,7 +54,7 @@ class Probe:
     spec: ProbeSpec
     timers: Timers
     now: Callable[[], float]
-    ask: Callable[[ProbeKind, Callable[[bool], None]], None]
+    ask: Callable[[ProbeKind, Callable[[bool], None]], bool | None]
     report: Callable[[ProbeKind, bool], None]
     _ticker: Timer | None = None
     _started: float | None = None
@@ -66,16 +66,15 @@ class Probe:
 
     def start(self, first: float) -> None:
         """Begin to tick after ``first`` seconds. A new kubelet knows nothing of the results before."""
-        self.stop()
         self._held = False
         self._last = None
         self._run = 0
-        self._tick_in(first)
+        self.resume(first)
 
     def resume(self, first: float) -> None:
         """Tick again after a freeze, with the counts as they were."""
         self.stop()
-        self._tick_in(first)
+        self._ticker = self.timers.later(first, self._tick)
 
     def stop(self) -> None:
         self._forget()
@@ -91,11 +90,8 @@ class Probe:
         self._started = None
         self._forget()
 
-    def _tick_in(self, seconds: float) -> None:
-        self._ticker = self.timers.later(seconds, self._tick)
-
     def _tick(self) -> None:
-        self._tick_in(self.spec.period)
+        self._ticker = self.timers.later(self.spec.period, self._tick)
         if self._busy or self._held or self._started is None:
             return
         if int(self.now() - self._started) < self.spec.initial_delay:
@@ -111,8 +107,9 @@ class Probe:
                 self._forget()
                 self._result(ok)
 
-        self.ask(self.kind, answered)
-        if asked == self._asked:
+        if self.ask(self.kind, answered):  # no later probe could tell anything new
+            self.stop()
+        elif asked == self._asked:
             timeout = self.timers.later(self.spec.timeout, lambda: answered(False))
 
     def _forget(self) -> None:

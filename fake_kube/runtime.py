@@ -50,5 +50,5 @@ class Runtime(Protocol):
     def kill(self, pod: Pod) -> None:
         """The container's processes are gone when this returns (SIGKILL: a bash PID 1 takes its children with it)."""
 
-    def probe(self, pod: Pod, kind: ProbeKind, done: Callable[[bool], None]) -> None:
-        """Run the probe command; ``done(healthy)`` now or later."""
+    def probe(self, pod: Pod, kind: ProbeKind, done: Callable[[bool], None]) -> bool | None:
+        """Run the probe command; ``done(healthy)`` now or later. True: it was healthy, and stays so until a kill."""

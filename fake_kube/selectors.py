@@ -20,7 +20,8 @@ _ONE = re.compile(r"\s*(?P<not>!?)\s*(?P<key>[\w./-]+)\s*(?:(?P<how>==?|!=|<|>)\
 def by_labels(text: str) -> Test:
     """``app in (a,b),role!=c,!x``. Raises ValueError for what is none."""
     tests = list(_requirements(text))
-    return lambda one: all(test(one["metadata"].get("labels") or {}) for test in tests)
+    every = tests[0] if len(tests) == 1 else lambda labels: all(test(labels) for test in tests)
+    return lambda one: every(one["metadata"].get("labels") or {})
 
 
 def written(selector: Object) -> str:

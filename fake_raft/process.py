@@ -115,9 +115,6 @@ class Process:
     def _note_end(self, lost: Sequence[Record]) -> None:
         self._note(Ended(tuple(lost), self._state.synced_term, self._state.synced_vote))
 
-    def _changed(self) -> None:
-        self._network.changes += 1
-
     @property
     def idle_state(self) -> State | None:
         """The server's state, if it runs and no client waits for it."""
@@ -226,7 +223,7 @@ class Process:
             return CommandReply(2, UNKNOWN_CLUSTER)
         server = self._server
         code, text = question(server, self._clock.now // MS)
-        self._changed()
+        self._network.changes += 1
         self._perform(server.finish())
         return CommandReply(code, text)
 
@@ -253,7 +250,7 @@ class Process:
         self._state = self._server.state
         self.alive = self._running = True
         self._listen()
-        self._changed()
+        self._network.changes += 1
         self._perform(self._server.begin(self._clock.now // MS))
 
     def _listen(self) -> None:
@@ -290,7 +287,7 @@ class Process:
 
     def _die(self) -> None:
         self.alive = self._running = False
-        self._changed()
+        self._network.changes += 1
         self._syncer.stop()
         self._wake += 1
         self._transactions.clear()
@@ -303,7 +300,7 @@ class Process:
         if self.alive and not self.paused:
             self.paused = True
             self._paused_us = self._clock.now
-            self._changed()
+            self._network.changes += 1
             self._network.stopped()
 
     def unpause(self) -> None:
@@ -311,7 +308,7 @@ class Process:
         if not self.paused:
             return
         self.paused = False
-        self._changed()
+        self._network.changes += 1
         if self.alive:
             backlog = Backlog(self._network, self, self._paused_us)
             self._finish_sync()
@@ -336,7 +333,7 @@ class Process:
             done(False)
             return
         self.events += 1
-        self._changed()
+        self._network.changes += 1
         self._transactions.add(data, done)
         self._submit()
         self._perform(self._server.finish())
@@ -365,7 +362,7 @@ class Process:
 
     def _event(self, event: Event) -> None:
         self.events += 1
-        self._changed()
+        self._network.changes += 1
         self._perform(self._server.handle(self._clock.now // MS, event))
 
     def _perform(self, effects: list[Effect]) -> None:
@@ -388,20 +385,15 @@ class Process:
         if self._transactions.waiting and self._running:
             self._submit()
             if self._state.out:
-                self._changed()
+                self._network.changes += 1
                 self._perform(self._server.finish())
 
     def _asked_to_wake(self, effect: Wake) -> None:
         """Wake the server at the time it asks for, unless an effect before it has asked for an earlier time."""
         if effect[0] == self._state.wake:
-            self._wake_at(effect[0])
-
-    def _wake_at(self, at: int) -> None:
-        """Tick at ``at`` (ms), in place of the time that was set before."""
-        self._wake = wake = self._wake + 1
-        clock = self._clock
-        at *= MS
-        clock.post(at if at > clock.now else clock.now, self._woken, wake)
+            self._wake = wake = self._wake + 1
+            clock, at = self._clock, effect[0] * MS
+            clock.post(at if at > clock.now else clock.now, self._woken, wake)
 
     def _draw_election(self) -> int:
         """The random part of an election timeout (ms). The usual choice gives each server a fixed one, until elections
@@ -464,10 +456,11 @@ class Process:
         if wake != self._wake or not self._running or self.paused:
             return
         s, network = self._state, self._network
-        changes = network.changes
-        leads = s.role is LEADER and not s.leaving and not self._transactions.waiting
+        changes, role = network.changes, s.role
+        waits = s.election_at is None and self._clock.now < s.election_min * MS and not (s.joining or s.commands)
+        is_routine = (role is LEADER or waits) and not s.leaving and not self._transactions.waiting
         self._event(self._tick())
-        if leads and s.role is LEADER:  # heartbeats and counting answers change nothing in its status
+        if is_routine and s.role is role:  # to send heartbeats, count answers or wait on changes nothing in its status
             network.changes = changes
 
     def _tick(self) -> Tick:
@@ -480,7 +473,7 @@ class Process:
             self._late = ticket
         elif self._running:
             self.events += 1
-            self._changed()
+            self._network.changes += 1
             self._perform(self._server.durable(self._clock.now // MS, ticket))
 
     def _finish_sync(self) -> None:
@@ -535,7 +528,7 @@ class Process:
             repeats = s.repeats
             effects = self._server.receive(self._clock.now // MS, end.number, envelope, message)
             if s.repeats == repeats:
-                self._changed()
+                self._network.changes += 1
             if effects or self._transactions.waiting:
                 self._perform(effects)
 

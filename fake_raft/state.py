@@ -138,6 +138,7 @@ class Peer:
         "last_msg",
         "match_index",
         "next_index",
+        "nickname",
         "phase",
         "replied",
         "requester",
@@ -149,6 +150,7 @@ class Peer:
     def __init__(self, sid: str, address: str, next_index: int) -> None:
         self.sid = sid
         self.address = address
+        self.nickname = nickname_of(address, sid)
         self.phase = STABLE
         self.next_index = next_index
         self.match_index = 0
@@ -421,8 +423,10 @@ class State:
 
     def nickname(self, sid: str) -> str:
         """Four digits; for ``unix:`` sockets the name of the socket file (ovsdb/raft.c)."""
+        if sid == self.sid:
+            return nickname_of(self.address, sid)
         peer = self.peers.get(sid) or self.adding.get(sid)
-        return nickname_of(self.address if sid == self.sid else peer.address if peer else "", sid)
+        return peer.nickname if peer else sid[:4]
 
 
 def nickname_of(address: str, sid: str | None) -> str:

@@ -7,7 +7,7 @@ from functools import lru_cache
 from typing import NamedTuple
 
 from fake_raft.order import bucket_order
-from fake_raft.state import CANDIDATE, CATCHUP, CAUGHT_UP, COMMITTING, LEADER, REMOVE, Peer, State, nickname_of
+from fake_raft.state import CANDIDATE, CATCHUP, CAUGHT_UP, COMMITTING, LEADER, REMOVE, Peer, State
 
 PHASES = {
     CATCHUP: "adding: catchup",
@@ -163,16 +163,14 @@ def _name(s: State, sid: str | None) -> str:
 
 
 def _pending(peer: Peer) -> PendingLine:
-    return PendingLine(
-        nickname_of(peer.address, peer.sid), peer.sid[:4], peer.address, PHASES.get(peer.phase, peer.phase)
-    )
+    return PendingLine(peer.nickname, peer.sid[:4], peer.address, PHASES.get(peer.phase, peer.phase))
 
 
 def _server(s: State, peer: Peer, now: int) -> ServerLine:
     leads = s.role == LEADER
     voted = s.nickname(peer.vote) if s.role == CANDIDATE and peer.vote is not None else None
     return ServerLine(
-        nickname_of(peer.address, peer.sid),
+        peer.nickname,
         peer.sid[:4],
         peer.address,
         peer.sid == s.sid,

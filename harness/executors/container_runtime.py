@@ -241,18 +241,15 @@ class BaseRuntime(ABC, Generic[M, C]):
         if container is not None and not container.over:
             container.kill()
 
-    def probe(self, pod: Pod, kind: ProbeKind, done: Callable[[bool], None]) -> None:
+    def probe(self, pod: Pod, kind: ProbeKind, done: Callable[[bool], None]) -> bool:
         if pod.app != CENTRAL:
             done(True)
-            return
-        if pod.name in self._late:  # it has not begun, so its probes can't fail
-            done(kind is not ProbeKind.READINESS)
-            return
-        container = self.containers.get(pod.name)
+            return True
+        container = self._alive(pod)
         probe = pod.template.readiness if kind is ProbeKind.READINESS else pod.template.liveness
-        if container is None or container.over or probe is None:
-            done(False)
-            return
+        if pod.name in self._late or container is None or probe is None:
+            done(pod.name in self._late and kind is ProbeKind.LIVENESS)  # what has not begun is not killed
+            return False
         machine = container.machine
 
         def answered(truth: bool) -> None:
@@ -263,6 +260,7 @@ class BaseRuntime(ABC, Generic[M, C]):
             done(truth)
 
         self._examine(container, kind, probe.timeout, answered)
+        return False
 
     @abstractmethod
     def _examine(self, container: C, kind: ProbeKind, patience: float, done: Callable[[bool], None]) -> None:

@@ -202,7 +202,7 @@ class SimulatedClient:
         now = self._now()
         last: Container[str] = rows[-RECENT:]
         if not all(row in last for row in sought):
-            last = frozenset(rows)
+            last = set(sought).intersection(rows)
         for row in [row for row in sought if row in last]:
             del self._unseen[row]
             at = self._sb[row][0]

@@ -56,8 +56,8 @@ class ContainerRuntime(BaseRuntime[Machine, Container]):
         """Whether a request from ``source`` gets to ``target`` and its answer back."""
         if not (source.powered and target.powered):
             return False
-        there, back = (source.address, target.address, ""), (target.address, source.address, "")
-        return there not in self._cut and back not in self._cut
+        one, other = source.address, target.address
+        return not self._cut or ((one, other, "") not in self._cut and (other, one, "") not in self._cut)
 
     def isolated(self, machine: Machine) -> bool:
         """Whether a cut separates this machine from the client."""

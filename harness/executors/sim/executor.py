@@ -181,8 +181,8 @@ class SimulatedExecutor(FakeKubernetes[ContainerRuntime]):
         if container is None or container.over:
             done(None)
             return
-        leads = {db: (s := container.machine.server(db)) is not None and s.is_leader for db in DATABASES}
-        done(LeaderFlags(leads[Database.NB], leads[Database.SB], self._northd.active() is container))
+        leads = [db for db, server in container.machine.servers.items() if server.is_leader]
+        done(LeaderFlags(Database.NB in leads, Database.SB in leads, self._northd.active() is container))
 
     # -- act ----------------------------------------------------------------------------------------------------
 

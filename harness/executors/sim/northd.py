@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from fake_raft import Process
-from harness.cluster import DATABASES, Database
+from harness.cluster import Database
 from harness.executors.sim.container_runtime import ContainerRuntime
 from harness.executors.sim.machine import Machine, SecondsClock
 from harness.executors.sim.ovn_central import Container
@@ -32,6 +32,8 @@ class Northd:
         self._source: tuple[Process, int] | None = None
         self._idle = -1
         """The number of the servers' events when there was last nothing to copy."""
+        self._led: tuple[int, Leaders | None] = -1, None
+        """That number when the leaders were last looked for, and what was found."""
 
     def run(self) -> None:
         """Look now, and again every :data:`PERIOD`."""
@@ -59,14 +61,17 @@ class Northd:
         if container.over or not container.northd:
             return False
         listed = container.pod.env.get("NODE_IPS", "").split(",")
-        return all(
-            machine.address in listed and self._machines.reachable(container.machine, machine) for machine, _ in leaders
-        )
+        (nb, _), (sb, _) = leaders
+        own, reachable = container.machine, self._machines.reachable
+        return nb.address in listed and sb.address in listed and reachable(own, nb) and reachable(own, sb)
 
     def _leaders(self) -> Leaders | None:
         """The leaders of nb and sb; None if one has none."""
-        nb, sb = (self._leader(database) for database in DATABASES)
-        return (nb, sb) if nb is not None and sb is not None else None
+        changes = self._machines.world.network.changes
+        if self._led[0] != changes:
+            nb, sb = self._leader(Database.NB), self._leader(Database.SB)
+            self._led = changes, (nb, sb) if nb is not None and sb is not None else None
+        return self._led[1]
 
     def _leader(self, database: Database) -> tuple[Machine, Process] | None:
         found = None

@@ -53,12 +53,11 @@ class Container(BaseContainer[Machine]):
     @property
     def stopped(self) -> bool:
         """Whether a server does not answer because its process is stopped (SIGSTOP)."""
-        servers = (self.machine.server(db) for db in DATABASES)
-        return any(server is not None and server.paused for server in servers)
+        return any(server.alive and server.paused for server in self.machine.servers.values())
 
     def healthy(self) -> bool:
         """The result of ovn-healthcheck.sh."""
-        return central_healthy({db.value: self._facts(db) for db in DATABASES}, self._profile)
+        return central_healthy({"nb": self._facts(Database.NB), "sb": self._facts(Database.SB)}, self._profile)
 
     def _facts(self, database: Database) -> HealthFacts | None:
         server = self.machine.server(database)
