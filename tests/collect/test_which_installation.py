@@ -6,6 +6,8 @@ import copy
 import json
 from collections.abc import Callable, Iterator
 from contextlib import closing
+from dataclasses import replace
+from functools import cache, partial
 from typing import Any
 
 import pytest
@@ -25,6 +27,7 @@ NODES = tuple((f"host-{name}", f"10.9.0.{number}") for number, name in enumerate
 A, B, C, D = (name for name, _ in NODES)
 SPEC = ClusterSpec(members=3, spares=1, nodes=NODES, namespace="net", label=("acme/db", "yes"))
 Objects = list[dict[str, Any]]
+dumped = partial(yaml.dump, Dumper=getattr(yaml, "CSafeDumper", yaml.SafeDumper))
 
 
 @pytest.fixture(scope="module")
@@ -33,17 +36,20 @@ def kubectl(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Kubectl]:
         yield kubectl_of(lab, tmp_path_factory.mktemp("kubectl"))
 
 
+@pytest.fixture(scope="module")
+def collect(kubectl: Kubectl) -> Callable[[str], str]:
+    """What the script prints of the objects in a JSON text."""
+    return cache(lambda objects: replace(kubectl, objects=json.loads(objects)).collect().stdout)
+
+
 @pytest.fixture(params=["collected", "json", "yaml", "yaml of each kind"])
-def printed(request: pytest.FixtureRequest, kubectl: Kubectl) -> Callable[..., str]:
+def printed(request: pytest.FixtureRequest, kubectl: Kubectl, collect: Callable[[str], str]) -> Callable[..., str]:
     """What a user has of the cluster after an edit of its objects."""
-    whole = copy.deepcopy(kubectl.objects)
 
     def text(edit: Callable[[Objects], None]) -> str:
-        objects = copy.deepcopy(whole)
+        objects = copy.deepcopy(kubectl.objects)
         edit(objects)
-        kubectl.objects = objects
-        collected = kubectl.collect().stdout
-        kubectl.objects = whole
+        collected = collect(json.dumps(objects))
         if request.param == "collected":
             return collected
         statuses = "$ kubectl" + collected.partition(" exec ")[0].rpartition("$ kubectl")[2] + " exec "
@@ -52,11 +58,11 @@ def printed(request: pytest.FixtureRequest, kubectl: Kubectl) -> Callable[..., s
         if request.param == "json":
             return f"$ kubectl get node,deploy,ds,sts,pod -n net -o json\n{json.dumps(listing, indent=4)}\n{statuses}"
         if request.param == "yaml":
-            return yaml.safe_dump(listing) + statuses
+            return dumped(listing) + statuses
         kinds = dict.fromkeys(item["kind"] for item in objects)
         parts = [f"$ kubectl -n net get {kind.lower()} -o yaml\n" for kind in kinds]
         for number, kind in enumerate(kinds):
-            parts[number] += yaml.safe_dump({**listing, "items": [one for one in objects if one["kind"] == kind]})
+            parts[number] += dumped({**listing, "items": [one for one in objects if one["kind"] == kind]})
         return "".join(parts) + statuses
 
     return text

@@ -69,6 +69,8 @@ class LabApi(kube_api.Api):
         self._access = Access(lab.kube.store, USER)
         self.takes: dict[str, float] = {}
         """Seconds until commands in the pods of a node are answered."""
+        self.endings: dict[object, bytes] = {}
+        """What the script that asks for a status has printed behind it, by what that depends on."""
 
     def another(self) -> LabApi:
         """The connection of another command to the same server."""
@@ -131,8 +133,19 @@ async def restored(lab: SimulatedExecutor, pod: dict[str, Any], call: Call) -> i
     return lab.restore(database, pod["spec"]["nodeName"], Path("backup")).code
 
 
+def _status(lab: SimulatedExecutor, pod: Any, place: pod_exec.Place, command: Sequence[str]) -> tuple[bytes, object]:
+    """The status that ``command`` asks for, if it does and the server has one; and the pod and its files."""
+    if command[3:4] != ["status"]:
+        return b"", None
+    machine = lab.machines.need(pod["spec"]["nodeName"])
+    reply = lab.status_text(next(one for one in Database if one.schema in command), machine.name)
+    setting = place, *command, pod["metadata"]["resourceVersion"], machine.file_names(), *machine.converted
+    return f"{reply.text.rstrip()}\n".encode() * reply.ok, setting
+
+
 class LabJob:
-    """Stands where a command does that runs in a pod, over a connection of its own."""
+    """Stands where a command does that runs in a pod, over a connection of its own. The script that asks for a status
+    would take half the time of a run: where only the status differs from the last time, it is not played again."""
 
     _late: Callable[[], None] = staticmethod(lambda: None)
 
@@ -157,6 +170,10 @@ class LabJob:
         if takes > timeout:
             self._result = ExecResult(Verdict.TIMEOUT, None, b"", b"", f"no answer within {timeout:g} s")
             return
+        status, setting = _status(api.lab, pod, place, command)
+        if status and setting in api.endings:
+            self._result = ExecResult(Verdict.DONE, 0, status + api.endings[setting], b"", "")
+            return
         shell.programs = {**shell.programs, "gunzip": gunzip, "ovsdb-client": partial(restored, api.lab, pod)}
         work = api.containers.run(shell, list(command), Streams(printed.extend, complained.extend, read))
         try:
@@ -167,6 +184,8 @@ class LabJob:
         else:
             raise AssertionError(f"{command} waits for something")
         assert code is not None, f"no program {command[0]}"
+        if status and printed.startswith(status) and not (code or complained):
+            api.endings[setting] = bytes(printed.removeprefix(status))
         verdict, error = (Verdict.NONZERO, f"exit code {code}") if code else (Verdict.DONE, "")
         self._result = ExecResult(verdict, code, bytes(printed), bytes(complained), error)
 

@@ -11,6 +11,7 @@ import sys
 from pathlib import Path
 
 import pytest
+from support_cli import SIM, ovnswap
 
 yaml = pytest.importorskip("yaml", reason="PyYAML is missing: pip install 'ovnswap[kube]'")
 pytestmark = pytest.mark.skipif(shutil.which("git") is None, reason="needs git: apt-get install git")
@@ -39,9 +40,8 @@ def repository(tmp_path: Path) -> Path:
     (base / "runbooks").mkdir(parents=True)
     (base / "ci").mkdir()
     shutil.copy(ROOT / "ci" / "gate.sh", base / "ci")
-    plan = [sys.executable, "-m", "harness.cli", "plan", "remove", "kube-ovn-control-plane3", "--backend", "sim"]
     target = base / "runbooks" / "plan.md"
-    subprocess.run([*plan, "-o", "md", "-f", str(target)], cwd=ROOT, check=True, capture_output=True, timeout=60)
+    assert ovnswap("plan", "remove", "kube-ovn-control-plane3", *SIM, "-o", "md", "-f", str(target)).exit_code == 0
     git(base, "init", "-q", "-b", "main")
     git(base, "add", ".")
     git(base, "commit", "-q", "-m", "base")

@@ -13,6 +13,10 @@ from harness.report.script import functions
 from harness.steps import RestartOutdated
 
 PODS = "one|node1|10.0.0.1|Running|True|2026-01-01||"
+UNATTENDED = """label=a=b
+person() { say done; }
+sleep() { case ${left-} in [1-9][0-9]*) left=9 ;; esac; }"""
+"""A sleep lets all time of a wait pass but for its last three looks: kubectl answers the same to each."""
 
 
 def run(tmp_path: Path, call: str, kubectl: str) -> list[str]:
@@ -67,8 +71,6 @@ CALLS = (
 @pytest.mark.parametrize("call", CALLS)
 def test_what_is_not_listed_is_not_as_it_should_be(tmp_path: Path, call: str, code: int) -> None:
     """The label, the addresses and the replicas are there; no pod, and no server."""
-    (tmp_path / "sleep").write_text("#!/bin/sh\n")
-    (tmp_path / "sleep").chmod(0o755)
     known = """*spec.paused*) echo true ;;
 *spec.replicas*) echo 3 ;;
 *NODE_IPS*' deployment '* | *'get deployment ovn-central'*) echo 10.0.0.1 ;;
@@ -77,14 +79,14 @@ def test_what_is_not_listed_is_not_as_it_should_be(tmp_path: Path, call: str, co
 *'get daemonset'*Strategy*) echo OnDelete ;;
 *labels.app*) echo ovs ;;
 """
-    said = run(tmp_path, f"label=a=b\nperson() {{ say done; }}\n{call}", f"{known}*) exit {code} ;;")
+    said = run(tmp_path, f"{UNATTENDED}\n{call}", f"{known}*) exit {code} ;;")
     assert said[-1].startswith("NOT DONE: "), said
     assert "done" not in said
 
 
 @pytest.mark.parametrize("call", [*CALLS, "release", "in_order() { :; }; k() { :; }; keep_for_last node1"])
 def test_no_step_is_done_while_kubectl_fails(tmp_path: Path, call: str) -> None:
-    said = run(tmp_path, f"label=a=b\nsleep() {{ :; }}\nperson() {{ say done; }}\n{call}", "*) exit 1 ;;")
+    said = run(tmp_path, f"{UNATTENDED}\n{call}", "*) exit 1 ;;")
     assert "done" not in said, "and it has ended with 1"
 
 
