@@ -150,7 +150,8 @@ def _start(host: Host, call: Call, typed: bytes = b"") -> tuple[subprocess.Popen
     with tempfile.TemporaryFile() as stdin:
         stdin.write(typed)
         stdin.seek(0)
-        return host.typed(words, Path(real(files.here)), variables, stdin), shown
+        pipe, here = subprocess.PIPE, Path(real(files.here))
+        return host.start(words, variables, stdin=stdin, stdout=pipe, stderr=pipe, directory=here), shown
 
 
 async def _run(host: Host, call: Call) -> int:

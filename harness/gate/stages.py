@@ -126,8 +126,7 @@ def pairs(subject: Subject, chosen: Sequence[ClusterVariant]) -> Iterator[Tried]
 
     def two(shape: ClusterVariant) -> Iterator[Tried]:
         case = subject.case(shape)
-        surveyed = _places(case)
-        if surveyed:
+        if surveyed := _places(case):
             yield from (Tried("pairs", shape, one) for one in fault_plans.pairs(case, surveyed, wanted_faults()))
 
     return in_turn(two, chosen)

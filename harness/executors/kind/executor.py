@@ -183,7 +183,7 @@ class KindExecutor(KubernetesExecutor):
         self._client = ProcessClient(self._new_socket, self._listed, self.now, self._clock, written)
         self._undo.callback(self._client.stop)
         self._hurts = KindFaults(found.directory, self._address, self._in_pod)
-        self._undo.callback(self._mend)
+        self._undo.callback(self._hurts.mend, tuple(self._addresses))
         self._fired: list[tuple[float, Fault, bool]] = []
         self._known: dict[Database, tuple[float, tuple[str, ...]]] = {}
         self.acquire(f"lab-{os.getpid()}-{time.time_ns() % 10**9}")
@@ -313,10 +313,6 @@ class KindExecutor(KubernetesExecutor):
         return place is not None and pod_exec.run(self.api, place, ["sh", "-c", script], 10.0).ok
 
     # -- the end ----------------------------------------------------------------------------------------------------
-
-    def _mend(self) -> None:
-        """End all faults of the nodes."""
-        self._hurts.mend(tuple(self._addresses))
 
     def where(self) -> Path:
         """The directory with the cluster's kubeconfig."""

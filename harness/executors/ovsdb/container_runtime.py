@@ -3,36 +3,17 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator
-from dataclasses import dataclass
 from functools import partial
-from pathlib import Path
 from typing import Any
 
 from fake_kube.leader_checker import LeaderFlags
 from fake_kube.objects import Pod
-from fake_kube.profile import KubeOvnProfile
 from fake_kube.runtime import ProbeKind
 from harness.cluster import CENTRAL
 from harness.cluster.faults import LINKS_LATE, OVERTAKES, FaultKind
 from harness.executors.container_runtime import BaseRuntime, Pair
-from harness.executors.ovsdb.clock import RealClock, Workers
 from harness.executors.ovsdb.machine import Host
-from harness.executors.ovsdb.network import Network
-from harness.executors.ovsdb.ovn_central import Container
-from harness.executors.ovsdb.spawner import Spawner
-
-
-@dataclass(frozen=True, slots=True)
-class Environment:
-    """What all nodes share. ``directory`` is the run directory, ``election_timer_ms`` in cluster milliseconds."""
-
-    directory: Path
-    network: Network
-    spawner: Spawner
-    clock: RealClock
-    workers: Workers
-    profile: KubeOvnProfile
-    election_timer_ms: int
+from harness.executors.ovsdb.ovn_central import Container, Environment
 
 
 class ContainerRuntime(BaseRuntime[Host, Container]):
@@ -80,8 +61,7 @@ class ContainerRuntime(BaseRuntime[Host, Container]):
             yield from container.processes.pids()
 
     def _container(self, machine: Host, pod: Pod, exited: Callable[[int], None]) -> Container:
-        site = self.site
-        return Container(machine, pod, site.profile, site.clock, exited, site.election_timer_ms, site.workers)
+        return Container(machine, pod, exited, self.site)
 
     def _examine(self, container: Container, kind: ProbeKind, patience: float, done: Callable[[bool], None]) -> None:
         if kind is ProbeKind.LIVENESS and container.starting:

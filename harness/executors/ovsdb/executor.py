@@ -34,23 +34,18 @@ from harness.executors.fake_kubernetes import FakeKubernetes
 from harness.executors.ovsdb import election_trigger, jsonrpc, log_files, requirements, run_directories
 from harness.executors.ovsdb.client import ProcessClient
 from harness.executors.ovsdb.clock import RealClock, Workers
-from harness.executors.ovsdb.container_runtime import ContainerRuntime, Environment
+from harness.executors.ovsdb.container_runtime import ContainerRuntime
 from harness.executors.ovsdb.disk_faults import can_slow
 from harness.executors.ovsdb.jsonrpc import all_markers
 from harness.executors.ovsdb.machine import Host
 from harness.executors.ovsdb.netns import Namespaces
 from harness.executors.ovsdb.network import Loopback, Network
+from harness.executors.ovsdb.ovn_central import Environment
 from harness.executors.ovsdb.raft_events import Files
 from harness.executors.ovsdb.requirements import missing
-from harness.executors.ovsdb.spawner import Spawner
+from harness.executors.ovsdb.spawner import Spawner, output_of
+from harness.tape import Tape
 from harness.util.signals import held
-
-
-class DefaultChoices:
-    """Always makes the usual choice: here only real delays and injected faults cause trouble."""
-
-    def choose(self, _name: str, _n: int) -> int:
-        return 0
 
 
 def possible_faults(network: Network) -> frozenset[FaultKind]:
@@ -123,7 +118,7 @@ class OvsdbExecutor(FakeKubernetes[ContainerRuntime]):
             self._undo.callback(self._network.close)
             parts = (self._directory, self._network, self._spawner, self._clock, self._jobs)
             machines = ContainerRuntime(Environment(*parts, kube_ovn, spec.election_timer_ms))
-            super().__init__(spec, Cluster(self._clock, machines, DefaultChoices(), kubernetes), machines)
+            super().__init__(spec, Cluster(self._clock, machines, Tape(), kubernetes), machines)
             self._followed = self._undo.enter_context(closing(Files(self.machines)))
             self.versions = replace(spec.versions, ovs=requirements.ovs_release())
             self._client = ProcessClient(
@@ -360,11 +355,7 @@ class OvsdbExecutor(FakeKubernetes[ContainerRuntime]):
     def _run(self, *command: str) -> Reply:
         pipe = subprocess.PIPE
         process = self._spawner.start(command, stdout=pipe, stderr=pipe)
-        try:
-            out, error = process.communicate(timeout=OPERATOR_PATIENCE + 5)
-        except subprocess.TimeoutExpired:
-            process.kill()
-            out, error = process.communicate()
+        out, error = output_of(process, OPERATOR_PATIENCE + 5)
         if process.returncode < 0:
             raise Inconclusive(
                 f"no answer to '{' '.join(command)}' within {OPERATOR_PATIENCE} s",

@@ -12,7 +12,7 @@ import time
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
-from typing import IO, Any
+from typing import Any
 
 from harness.cluster import Database
 from harness.cluster.faults import SYNCS_LATE, FaultKind
@@ -20,7 +20,7 @@ from harness.executors.container_runtime import BaseMachine
 from harness.executors.ovsdb import jsonrpc
 from harness.executors.ovsdb.disk_faults import FaultyDisk
 from harness.executors.ovsdb.network import Network
-from harness.executors.ovsdb.spawner import Spawner
+from harness.executors.ovsdb.spawner import Spawner, output_of
 
 GRACE = 1.0
 """Real seconds between the request to end and the kill."""
@@ -81,24 +81,10 @@ class Host(BaseMachine):
 
     # -- processes ----------------------------------------------------------------------------------------------
 
-    def start(self, command: Sequence[str], *, pipes: bool = False, log: str = "") -> subprocess.Popen[bytes]:
-        """Start ``command`` on this node. Its output goes to pipes, or to the file ``log``. Raises OSError."""
-        if pipes:
-            return self._spawn(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE)
-        with (self.log / log).open("wb") as words:
-            return self._spawn(command, stdout=words, stderr=words, directory=self.root)
-
-    def typed(
-        self, command: Sequence[str], directory: Path, variables: Mapping[str, str], stdin: IO[bytes]
-    ) -> subprocess.Popen[bytes]:
-        """Start ``command``, which somebody types on this node, with pipes for what it prints. Raises OSError."""
-        pipe = subprocess.PIPE
-        return self._spawn(command, variables, stdin=stdin, stdout=pipe, stderr=pipe, directory=directory)
-
-    def _spawn(
+    def start(
         self, command: Sequence[str], variables: Mapping[str, str] | None = None, **options: Any
     ) -> subprocess.Popen[bytes]:
-        """Start ``command`` where OVN's programs find what is on this node."""
+        """Start ``command`` where OVN's programs find what is on this node. ``options``: see :meth:`Spawner.start`."""
         places = {"RUNDIR": self.run, "LOGDIR": self.log, "DBDIR": self.databases}
         environment = {f"{of}_{name}": str(path) for of in ("OVS", "OVN") for name, path in places.items()}
         environment |= variables or {}
@@ -207,20 +193,19 @@ class Processes:
         self.paused = False
 
     def start(self, command: Sequence[str], *, log: str) -> subprocess.Popen[bytes]:
-        """A daemon. Raises :class:`Over` or OSError."""
-        return self._add(command, pipes=False, log=log)
+        """A daemon, whose output goes to the file ``log``. Raises :class:`Over` or OSError."""
+        if self._over:  # the file may be the next container's by now
+            raise Over
+        with (self._host.log / log).open("wb") as words:
+            return self._add(command, stdout=words, stderr=words, directory=self._host.root)
 
-    def tool(self, command: Sequence[str], *, patience: float | None = TOOL_LIMIT) -> Output:
+    def tool(self, *command: str, patience: float | None = TOOL_LIMIT) -> Output:
         """Run a tool and wait for its end, at most ``patience`` real seconds (None: without limit).
 
         Raises :class:`Over` if the container is killed meanwhile.
         """
-        process = self._add(command, pipes=True, log="")
-        try:
-            out, error = process.communicate(timeout=patience)
-        except subprocess.TimeoutExpired:
-            process.kill()
-            out, error = process.communicate()
+        process = self._add(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE)
+        out, error = output_of(process, patience)
         with self._lock:
             self._running.pop(process.pid, None)
             if self._over:
@@ -271,11 +256,11 @@ class Processes:
         with self._lock:
             return [process.pid for process in self._running.values() if process.poll() is None]
 
-    def _add(self, command: Sequence[str], *, pipes: bool, log: str) -> subprocess.Popen[bytes]:
+    def _add(self, command: Sequence[str], **options: Any) -> subprocess.Popen[bytes]:
         with self._lock:
             if self._over:
                 raise Over
-            process = self._host.start(command, pipes=pipes, log=log)
+            process = self._host.start(command, **options)
             self._running[process.pid] = process
             return process
 

@@ -11,6 +11,7 @@ import subprocess
 import threading
 import time
 from collections.abc import Callable
+from dataclasses import dataclass
 from pathlib import Path
 
 from fake_kube import start_script as script
@@ -25,6 +26,8 @@ from harness.executors.ovsdb import jsonrpc, log_files
 from harness.executors.ovsdb.clock import RealClock, Workers
 from harness.executors.ovsdb.jsonrpc import ServerState, server_state
 from harness.executors.ovsdb.machine import Host, Output, Over, Processes
+from harness.executors.ovsdb.network import Network
+from harness.executors.ovsdb.spawner import Spawner
 
 SERVER_STARTS_WITHIN = 15.0
 """Real seconds until a server answers on its control socket."""
@@ -116,27 +119,30 @@ NORTHD_PROBE = 5000
 _LINE = re.compile(r"^(Status|Role): (.*)$", re.MULTILINE)
 
 
+@dataclass(frozen=True, slots=True)
+class Environment:
+    """What all nodes share. ``directory`` is the run directory, ``election_timer_ms`` in cluster milliseconds."""
+
+    directory: Path
+    network: Network
+    spawner: Spawner
+    clock: RealClock
+    workers: Workers
+    profile: KubeOvnProfile
+    election_timer_ms: int
+
+
 class Container(BaseContainer[Host]):
     """One run of an ovn-central container. Everything that blocks runs on ``workers``."""
 
-    def __init__(
-        self,
-        machine: Host,
-        pod: Pod,
-        profile: KubeOvnProfile,
-        clock: RealClock,
-        exited: Callable[[int], None],
-        election_timer_ms: int,
-        workers: Workers,
-    ) -> None:
-        super().__init__(machine, pod, profile, clock, exited)
+    def __init__(self, machine: Host, pod: Pod, exited: Callable[[int], None], site: Environment) -> None:
+        super().__init__(machine, pod, site.profile, site.clock, exited)
         self.serving = False
         self.processes = Processes(machine)
         self._began = time.monotonic()
-        self._election_timer_ms = max(SHORTEST_ELECTION, round(election_timer_ms * clock.scale))
-        self._scale = clock.scale
-        self._failed = clock.failed
-        self._workers = workers
+        self._election_timer_ms = max(SHORTEST_ELECTION, round(site.election_timer_ms * site.clock.scale))
+        self._scale = site.clock.scale
+        self._site = site
 
     @property
     def starting(self) -> bool:
@@ -218,7 +224,7 @@ class Container(BaseContainer[Host]):
                 # It may wait for ever, so it gets no worker.
                 threading.Thread(target=self._in_background, args=(self._write_global, answer), daemon=True).start()
             case _:
-                self._workers.run(lambda: self._in_background(functools.partial(self._do, request), answer))
+                self._site.workers.run(lambda: self._in_background(functools.partial(self._do, request), answer))
 
     def _in_background(self, work: Callable[[], object], answer: Answer) -> None:
         try:
@@ -227,7 +233,7 @@ class Container(BaseContainer[Host]):
             return
         except Exception as error:
             if not self.over:
-                self._failed(error)
+                self._site.clock.failed(error)
             return
         self._clock.call_later(0, lambda: answer(value))
 
@@ -254,7 +260,11 @@ class Container(BaseContainer[Host]):
             case script.CreateCluster():
                 return self._create_cluster(db, schema(db))
             case script.CreateStandalone():
-                return "" if path.exists() else _error(self._tool("ovsdb-tool", "create", str(path), str(schema(db))))
+                return (
+                    ""
+                    if path.exists()
+                    else _error(self.processes.tool("ovsdb-tool", "create", str(path), str(schema(db))))
+                )
             case script.JoinCluster(remotes=remotes, cid=cid, sid=sid):
                 return self._join(db, remotes, cid, sid)
             case script.Rejoin(remotes=remotes):
@@ -283,8 +293,8 @@ class Container(BaseContainer[Host]):
             return script.DatabaseFile(script.FileKind.GARBAGE, header=header)
         if log.format is log_files.Format.STANDALONE:
             return script.DatabaseFile(script.FileKind.STANDALONE, header=header)
-        verdict = self._tool("ovsdb-tool", "check-cluster", str(path))
-        birth = self._tool("stat", "-c", "%.6W", str(path))  # of the inode; 0 where that is not known
+        verdict = self.processes.tool("ovsdb-tool", "check-cluster", str(path))
+        birth = self.processes.tool("stat", "-c", "%.6W", str(path))  # of the inode; 0 where that is not known
         born = float(birth.out) if birth.code == 0 else 0.0
         return script.DatabaseFile(
             script.FileKind.CLUSTERED,
@@ -310,7 +320,7 @@ class Container(BaseContainer[Host]):
     def _create_cluster(self, db: Database, contents: Path) -> str:
         timer = f"--election-timer={self._election_timer_ms}"
         path, local = self.machine.file(db), self.machine.raft_address(db)
-        error = _error(self._tool("ovsdb-tool", timer, "create-cluster", str(path), str(contents), local))
+        error = _error(self.processes.tool("ovsdb-tool", timer, "create-cluster", str(path), str(contents), local))
         self._want_ids(db)
         return error
 
@@ -327,7 +337,9 @@ class Container(BaseContainer[Host]):
         addresses = [raft_address(remote, db.raft_port) for remote in remotes]
         option = [f"--cid={cid}"] if cid else []
         local = self.machine.raft_address(db)
-        error = _error(self._tool("ovsdb-tool", *option, "join-cluster", str(path), db.schema, local, *addresses))
+        error = _error(
+            self.processes.tool("ovsdb-tool", *option, "join-cluster", str(path), db.schema, local, *addresses)
+        )
         if not error and sid:
             log_files.set_server_id(path, sid)
         self._want_ids(db)
@@ -340,9 +352,6 @@ class Container(BaseContainer[Host]):
         return self._join(db, remotes, header.cid if usable(header.cid) else None, header.sid)
 
     # -- servers ------------------------------------------------------------------------------------------------
-
-    def _tool(self, *command: str) -> Output:
-        return self.processes.tool(command)
 
     def _start_server(self, db: Database) -> str:
         words = f"ovsdb-server-{db}.out"
@@ -390,7 +399,7 @@ class Container(BaseContainer[Host]):
                 self._clock.call_later(LOOK_AGAIN, again)
 
         def again() -> None:
-            self._workers.run(lambda: self._in_background(look, looked))
+            self._site.workers.run(lambda: self._in_background(look, looked))
 
         again()
 
@@ -399,8 +408,8 @@ class Container(BaseContainer[Host]):
         probe = max(SHORTEST_PROBE, round(NORTHD_PROBE * self._scale))
         options = ("set", "NB_Global", ".", f"options:northd_probe_interval={probe}")
         nb, sb = (f"--db=unix:{self.machine.socket(db)}" for db in DATABASES)
-        self.processes.tool(("ovn-nbctl", "--no-leader-only", nb, "init", "--", *options), patience=None)
-        self.processes.tool(("ovn-sbctl", "--no-leader-only", sb, "init"), patience=None)
+        self.processes.tool("ovn-nbctl", "--no-leader-only", nb, "init", "--", *options, patience=None)
+        self.processes.tool("ovn-sbctl", "--no-leader-only", sb, "init", patience=None)
 
 
 def _error(output: Output) -> str:

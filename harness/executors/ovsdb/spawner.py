@@ -95,3 +95,12 @@ class Spawner:
         if self._home is not None:
             os.close(self._home)
             self._home = None
+
+
+def output_of(process: subprocess.Popen[bytes], patience: float | None) -> tuple[bytes, bytes]:
+    """What it prints and complains of. It is killed after ``patience`` real seconds."""
+    try:
+        return process.communicate(timeout=patience)
+    except subprocess.TimeoutExpired:
+        process.kill()
+        return process.communicate()
