@@ -100,6 +100,20 @@ def test_a_script_for_a_broken_cluster_is_played_behind_its_own_check() -> None:
 
 
 @pytest.mark.parametrize(
+    ("kubernetes", "another_leads", "founds"), [((1, 27), False, True), ((1, 27), True, False), ((1, 22), False, False)]
+)
+def test_the_first_node_founds_a_cluster_if_its_pod_is_back_before_nb_has_a_new_leader(
+    kubernetes: tuple[int, int], another_leads: bool, founds: bool
+) -> None:
+    """From Kubernetes 1.27 on a deleted pod's successor starts at once, and an election takes five seconds."""
+    (subject,) = of_file((RUNBOOKS / "repair-file.sh").read_bytes(), "repair-file.sh")
+    shape = subject.shapes((replace(PROFILES[1], kubernetes=kubernetes),))[another_leads]
+    run = single_run.run(subject.case(shape))
+    assert run.verdict is (Verdict.UNSAFE if founds else Verdict.DONE)
+    assert any("sb has 2 cluster ids" in reason for reason in run.reasons) is founds
+
+
+@pytest.mark.parametrize(
     ("node", "more", "excused"),
     [("edge-b", (), True), ("192.168.70.3", (), False), ("edge-b", ("P5: a file is left",), False)],
 )
