@@ -96,7 +96,6 @@ class Process:
         self.name = name or address
         self.death: str | None = None
         self.disk = disk
-        self.events = 0
         self.ends: dict[int, End] = {}
         self.on_applied: list[Callable[[Process, int, str], None]] = []
         self.journal: Journal | None = None  # set to a list to record everything that is written
@@ -229,16 +228,12 @@ class Process:
 
     def _pick_target(self) -> int:
         s = self._state
-        n = len(s.others)
-        return self._choices.choose("transfer target", n) if n > 1 and s.role is LEADER and self._patient else 0
+        chooses = len(s.others) > 1 and s.role is LEADER and self._profile.join_by_commit
+        return self._choices.choose("transfer target", len(s.others)) if chooses else 0
 
     def _leave_jitter(self) -> int:
         span = self._state.timer // 10
         return self._choices.choose("leave delay", span) if self._profile.patient_leave and span > 1 else 0
-
-    @property
-    def _patient(self) -> bool:
-        return self._profile.join_by_commit
 
     # -- life ---------------------------------------------------------------------------------------------------
 
@@ -311,7 +306,9 @@ class Process:
         self._network.changes += 1
         if self.alive:
             backlog = Backlog(self._network, self, self._paused_us)
-            self._finish_sync()
+            late, self._late = self._late, 0
+            if late:  # what became durable while it was stopped
+                self._synced(late)
             goes_on = True
             while goes_on:
                 backlog.read()
@@ -332,7 +329,6 @@ class Process:
         if not self._running:
             done(False)
             return
-        self.events += 1
         self._network.changes += 1
         self._transactions.add(data, done)
         self._submit()
@@ -361,7 +357,6 @@ class Process:
     # -- effects ------------------------------------------------------------------------------------------------
 
     def _event(self, event: Event) -> None:
-        self.events += 1
         self._network.changes += 1
         self._perform(self._server.handle(self._clock.now // MS, event))
 
@@ -407,9 +402,6 @@ class Process:
     def _applied(self, effect: Applied) -> None:
         for callback in self.on_applied:
             callback(self, effect.position, effect.data)
-
-    def _completed(self, effect: Completed) -> None:
-        self._transactions.completed(effect.eid, effect.status)
 
     def _rewrite(self, effect: Rewrite) -> None:
         self._note(Rewrite(effect.header, list(effect.records)))  # a copy: records are appended to this one
@@ -472,15 +464,8 @@ class Process:
         if self.paused:
             self._late = ticket
         elif self._running:
-            self.events += 1
             self._network.changes += 1
             self._perform(self._server.durable(self._clock.now // MS, ticket))
-
-    def _finish_sync(self) -> None:
-        """Tell the server what became durable while it was stopped."""
-        late, self._late = self._late, 0
-        if late:
-            self._synced(late)
 
     # -- connections (fake_raft.network.Host) -------------------------------------------------------------------------
 
@@ -523,7 +508,6 @@ class Process:
     def received(self, end: End, envelope: Envelope, message: Message) -> None:
         """A message arrived."""
         if self._running:
-            self.events += 1
             s = self._state
             repeats = s.repeats
             effects = self._server.receive(self._clock.now // MS, end.number, envelope, message)
@@ -538,7 +522,7 @@ PERFORM: dict[type, Callable[[Process, Any], None]] = {
     Wake: Process._asked_to_wake,
     DrawElection: lambda process, _: process._event(ElectionArmed(process._draw_election())),
     Applied: Process._applied,
-    Completed: Process._completed,
+    Completed: lambda process, effect: process._transactions.completed(effect.eid, effect.status),
     Rewrite: Process._rewrite,
     Died: Process._abort,
     Dial: Process._dial,

@@ -84,7 +84,7 @@ class Machine(BaseMachine):
         self.converted: dict[Database, Disk] = {}
         """Standalone files in the place of a database."""
         self.servers: dict[Database, Process] = {}
-        self._latest: dict[Database, Process] = {}
+        """The latest of each database, also after its end."""
         self.full = self.forgets = False
         self.slow = 0.0
         self.kept: Copy | None = None
@@ -162,22 +162,18 @@ class Machine(BaseMachine):
             process.start()
         except StartRefused as refused:
             return str(refused)
-        self.servers[database] = self._latest[database] = process
+        self.servers[database] = process
         return ""
 
-    def kill_all(self) -> bool:
-        """SIGKILL both servers; returns whether any ran."""
-        running = [server for server in self.servers.values() if server.alive]
-        for server in running:
+    def kill_all(self) -> None:
+        """SIGKILL both servers."""
+        for server in self.servers.values():
             server.kill()
-        self.servers.clear()
-        return bool(running)
 
     def lose_power(self) -> None:
-        for database, server in self._latest.items():
+        for database, server in self.servers.items():
             if server.disk is self.disks.get(database):  # also if it was killed before the sync
                 server.lose_power()
-        self.servers.clear()
         for disk in self.disks.values():
             disk.lose_power()
 
@@ -198,7 +194,8 @@ class Machine(BaseMachine):
     def set_aside(self, names: tuple[str, ...]) -> list[str]:
         found = [name for name in names if name in self.file_names()]
         renamed = [f"{name}.aside-{len(self.aside) + number}" for number, name in enumerate(found, 1)]
-        self.aside.update({new: self._file(name) for new, name in zip(renamed, found, strict=True)})
+        disks = {database.file: disk for database, disk in self.disks.items()}
+        self.aside.update({new: disks.get(name) for new, name in zip(renamed, found, strict=True)})
         if found:
             self.wipe(tuple(found))
         return renamed
@@ -252,9 +249,6 @@ class Machine(BaseMachine):
             for name, disk in files.items():
                 if disk is not None and not disk.joining and disk.header.name == database.schema:
                     yield _copy(database, name, disk)
-
-    def _file(self, name: str) -> Disk | None:
-        return next((self.disks.get(database) for database in DATABASES if database.file == name), None)
 
     def drop(self, database: Database) -> None:
         """The database's file is gone from the directory."""
@@ -315,13 +309,8 @@ class Machine(BaseMachine):
         kept = self.kept
         if kept is None:
             return False
-        for database in DATABASES:
-            old, new = kept.disks.get(database), self.disks.get(database)
-            if (old is None) != (new is None):
-                return True
-            if old is not None and new is not None and (old.header != new.header or old.records != new.records):
-                return True
-        return False
+        old, new = ({db: (one.header, one.records) for db, one in disks.items()} for disks in (kept.disks, self.disks))
+        return old != new
 
     def put_back(self) -> None:
         assert self.kept is not None, "there is a copy"

@@ -44,17 +44,15 @@ class Northd:
     def active(self) -> Container | None:
         """The instance that holds the lock."""
         leaders = self._leaders()
-        return self._holding(leaders) if leaders is not None else None
+        if leaders is None:
+            return None
+        if self._holder is None or not self._usable(self._holder, leaders):
+            self._holder = next((c for c in self._machines.containers.values() if self._usable(c, leaders)), None)
+        return self._holder
 
     def knows(self, rows: Sequence[str]) -> None:
         """Count these rows of nb as copied before the simulation began."""
         self._done.update(rows)
-
-    def _holding(self, leaders: Leaders) -> Container | None:
-        if self._holder is not None and self._usable(self._holder, leaders):
-            return self._holder
-        self._holder = next((c for c in self._machines.containers.values() if self._usable(c, leaders)), None)
-        return self._holder
 
     def _usable(self, container: Container, leaders: Leaders) -> bool:
         """Whether the container runs, and its northd (by NODE_IPS of its pod) reaches both leaders."""
@@ -87,7 +85,7 @@ class Northd:
             self._idle = self._machines.world.network.changes
             return
         leaders = self._leaders()
-        if leaders is not None and self._holding(leaders) is not None:
+        if leaders is not None and self.active() is not None:
             (_, nb), (_, sb) = leaders
             for row in self._new_rows(nb):
                 self._send(row, sb)
