@@ -150,7 +150,9 @@ def test_the_releases_are_in_the_history() -> None:
 def test_a_released_scenario_runs(commit: str, path: str, tmp_path: Path) -> None:
     """In a project that has copied the release's scenarios, as people do."""
     unpack(commit, tmp_path, "conftest.py", "scenarios", "ci")
+    (tmp_path / "less_gc.py").write_text("import gc\ngc.set_threshold(100_000)\n")  # as in our own conftest.py
     command = [sys.executable, "-W", "error::DeprecationWarning", "-m", "pytest", "-q", path, "--ovn-backend", "sim"]
+    command += ["-p", "less_gc"]
     env = {name: value for name, value in os.environ.items() if name != "OVN_SAMPLE"} | {"PYTHONPATH": str(ROOT)}
     ran = subprocess.run(command, cwd=tmp_path, env=env, capture_output=True, text=True, check=False)
     assert ran.returncode == 0, ran.stdout[-5000:]
