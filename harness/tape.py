@@ -91,17 +91,16 @@ def parse(text: str) -> Source:
     if source is None:
         seen = f"tape: {''.join(parts[:1])[:40]!r} is no source"
         raise BadInput(seen, todo="happy, random SEED or pctDEPTH SEED")
-    turns = [Turn(int(found["at"]), int(found["seed"])) for part in parts[1:] if (found := _TURN.fullmatch(part))]
-    edits = tuple(_edit(part) for part in parts[1:] if not _TURN.fullmatch(part))
+    turns, edits = [], []
+    for part in parts[1:]:
+        if turn := _TURN.fullmatch(part):
+            turns.append(Turn(int(turn["at"]), int(turn["seed"])))
+        elif (edit := _EDIT.fullmatch(part)) and int(edit["nth"]):
+            edits.append(Edit(edit["name"].strip(), int(edit["nth"]), int(edit["value"])))
+        else:
+            raise BadInput(f"tape: {part[:40]!r} is no choice", todo="NAME#NTH=VALUE, NTH from 1")
     seed = source["seed"] or source["of"]
-    return Source(int(seed) if seed else None, int(source["depth"] or 0), edits, tuple(turns))
-
-
-def _edit(text: str) -> Edit:
-    match = _EDIT.fullmatch(text)
-    if match is None or int(match["nth"]) == 0:
-        raise BadInput(f"tape: {text[:40]!r} is no choice", todo="NAME#NTH=VALUE, NTH from 1")
-    return Edit(match["name"].strip(), int(match["nth"]), int(match["value"]))
+    return Source(int(seed) if seed else None, int(source["depth"] or 0), tuple(edits), tuple(turns))
 
 
 class Tape:
