@@ -14,7 +14,7 @@ from harness.cluster import DATABASES, ClusterView, Database, health
 from harness.cluster.addresses import host_of
 from harness.cluster.client_history import History
 from harness.cluster.faults import PROPERTIES, FaultKind
-from harness.errors import OvnswapError, Refused
+from harness.errors import OvnswapError, Refused, StepFailed
 from harness.executor import Capability, LabExecutor, Reply
 from harness.invariants import CATALOGUE, Act, Ending, EndState, Monitor, Property, RunContext
 from harness.invariants.mutations import CHANGES, OPERATOR
@@ -160,6 +160,9 @@ class Session(ExecutorWrapper):
         try:
             answer = action.on(self.inner)
             text = answer.text if isinstance(answer, Reply) and answer.ok else ""
+        except StepFailed:  # a kick is refused before it is sent, as without the lock; a lost answer is Inconclusive
+            text = "" if action.what == "kick" else None
+            raise
         finally:  # whatever ended the run here, even the death of its operator, the change may have been made
             monitor.answered(act, text)
         return answer

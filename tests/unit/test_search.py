@@ -12,6 +12,7 @@ from typing import Any
 
 import pytest
 
+from harness.cluster import Versions
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput
 from harness.procedures.wanted import Wanted
@@ -94,6 +95,13 @@ def test_a_run_that_loses_its_lock_holds_the_rollout_and_is_finished_by_the_next
     assert summary.verdict is Verdict.DONE, summary.reasons
     assert summary.ends[:2] == ("stopped", "done")
     assert not [words for _, words in summary.story if "nobody holds it" in words]
+
+
+def test_a_kick_that_was_not_sent_for_want_of_the_lock_is_awaited_by_nobody() -> None:
+    recent = ClusterSpec(members=3, spares=1, versions=Versions((1, 36), "v1.16.2", "3.5"))
+    case = Case(Wanted("guarded", "replace", THIRD, "kube-ovn-control-plane4"), recent)
+    summary = rehearse(case, f"{step(case, 'roll pod 1 of 4')}:during:lost-lock")
+    assert (summary.verdict, summary.ends[:2]) == (Verdict.DONE, ("stopped", "done")), summary.reasons
 
 
 @pytest.mark.parametrize("trouble", ["slow-answers", "clock"])
