@@ -19,12 +19,12 @@ from harness import executors
 from harness.cluster import CENTRAL, Database, health
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.spec import ClusterSpec
-from harness.errors import BadInput, NothingToDo, Refused, StepFailed
+from harness.errors import BadInput, NothingToDo, OvnswapError, Refused, StepFailed
 from harness.procedures.wanted import Wanted, make
 from harness.procedures.ways_out import diagnose
 from harness.report.script import calls, functions, settings
 from harness.runner.runner import run
-from harness.steps import SetAside
+from harness.steps import AwaitVoter, SetAside
 from harness.tape import Tape
 
 A, B, C = (f"kube-ovn-control-plane{number}" for number in ("", 2, 3))
@@ -279,3 +279,20 @@ def test_a_recovery_of_sb_stops_the_second_cluster_of_nb_as_well():
         assert health.all_problems(lab.view()) == []
         assert {status.cluster_id for _, status in lab.view().statuses(NB)} == {cluster}
         assert frozenset() < set(rows) <= lab.rows(NB, A)
+
+
+@pytest.mark.parametrize(
+    ("verb", "ends"), [("add", f"^{A} leads a cluster that was founded meanwhile"), ("recover", "^waited 600")]
+)
+def test_a_cluster_that_was_founded_between_two_steps_ends_a_wait_unless_the_plan_founds_one(verb, ends):
+    with closing(executors.create("sim", ClusterSpec(members=3, spares=1, versions=RECENT))) as lab:
+        plan = make(Wanted("guarded", "add", lab.spec.node_names()[3]), lab.view(), lab.files)
+        typed = (plan.steps[0], AwaitVoter(plan.new.node, plan.new.address))
+        assert lab.view().leader(NB)[0] == A
+
+        def watch(now):
+            if (now.number, now.kind) == (1, "done"):
+                hurt(lab, 120, (FaultKind.WIPE, A), (FaultKind.CRASH, A))
+
+        with pytest.raises(OvnswapError, match=ends):
+            run(lab, replace(plan, verb=verb, steps=typed), watch=watch)
