@@ -216,7 +216,7 @@ longest, and a client's retries (ovsdb/raft.c)."""
 
 def slow(runs: Sequence[tuple[str, ClusterVariant, RunSummary]]) -> str:
     """The worst stall of the runs without a fault, in words, if it is longer than :data:`LONGEST_STALL`."""
-    calm = [(max(s.stalls), shape) for _, shape, s in runs if not s.case.hits and not fails(s, shape)]
+    calm = [(max(s.stalls), shape) for _, shape, s in runs if not (s.case.hits or s.recovers or fails(s, shape))]
     seconds, shape = max(calm, key=lambda one: one[0], default=(0.0, None))
     if seconds <= LONGEST_STALL:
         return ""

@@ -210,6 +210,7 @@ class Ran:
             reasons=self.faults,
             ends=(str(self.code),),
             stalls=stalls,
+            recovers=bool(self.leaderless),
             at_zero=_lasted(recording, (0,)),
             without=_lasted(recording, NO_MAJORITY),
             lowest=lowest,

@@ -91,6 +91,8 @@ class RunSummary:
     sent: str = ""
     moments: tuple[FaultContext, ...] = ()
     unused: tuple[str, ...] = ()
+    recovers: bool = False
+    """Whether a program brings back databases without a leader, or builds them anew: writes have to wait for that."""
 
     @property
     def bad(self) -> bool:
