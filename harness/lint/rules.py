@@ -102,7 +102,7 @@ def lint(book: Runbook, view: ClusterView) -> tuple[Finding, ...]:
         if unsure and one.id not in CERTAIN:
             continue
         found += [one.finding(book.name, line, seen) for line, seen in one.check(looked)]
-    return tuple(sorted(found, key=lambda finding: finding.line))
+    return tuple(sorted(dict.fromkeys(found), key=lambda finding: finding.line))  # a loop has a line several times
 
 
 def _as_done(book: Runbook, view: ClusterView) -> Iterator[Written]:

@@ -489,3 +489,8 @@ def test_a_cluster_that_is_built_anew_needs_no_kick_of_its_old_members(tmp_path:
     told = replace(ran, judged=replace(ran.judged, end=end))
     assert told.faults == ()
     assert end.violations[0] in replace(told, leaderless=()).faults
+
+
+def test_a_line_in_a_loop_gets_each_finding_once(tmp_path: Path) -> None:
+    said = ovnswap("lint", write(tmp_path, "copy.sh", FROM_A_COPY)).stdout
+    assert said.count("HEADER-LEFT: ovnnb_db.db goes") == 1
