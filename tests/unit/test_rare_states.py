@@ -14,6 +14,7 @@ from harness.procedures import order_steps, ways_out
 from harness.procedures.wanted import Wanted, make
 from harness.steps import ClearFiles, kubectl_ko
 from harness.steps.foreseen import with_central
+from harness.steps.leadership import needed
 from harness.steps.repair import runs_well
 
 
@@ -69,3 +70,9 @@ def test_an_address_in_node_ips_that_no_node_and_no_member_has_is_taken_out_of_t
     made = troubled("3, node-ips abcg")
     told = ways_out.WaysOut(made.view, made.files).told(Check("HALFWAY", REFUSED, "listed", hosts=(AT["g"],)))
     assert told.todo.startswith(ways_out.SET_LISTS)
+
+
+def test_a_node_that_is_no_member_is_not_needed_even_where_the_majority_is_lost():
+    view = troubled("3, down both bc").view
+    assert needed(view, AT["a"]) is not None
+    assert needed(view, AT["d"]) is None
