@@ -25,5 +25,6 @@ def test_rows_are_again_those_of_the_backup(ovn: support.Maker) -> None:
     client.stop()
     assert executor.rows(Database.NB, leader) != then, "something was written since"
     run(executor, restore(executor.view(), backup.text))
-    executor.wait(lambda: executor.rows(Database.SB, leader) >= then, support.NORTHD_WITHIN, "northd")
-    assert all(executor.rows(Database.NB, node) == then for node in support.labelled(executor))
+    executor.wait(lambda: then <= (executor.rows(Database.SB, leader) or set()), support.NORTHD_WITHIN, "northd")
+    nodes = support.labelled(executor)
+    executor.wait(lambda: all(executor.rows(Database.NB, node) == then for node in nodes), 60, "the backup's rows")

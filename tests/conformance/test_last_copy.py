@@ -40,7 +40,14 @@ def written(lab) -> set[str]:
 
 
 def in_order(lab) -> bool:
-    return not health.all_problems(lab.view())
+    """A server that has founded a cluster has no problem either, while the others still join it."""
+    view = lab.view()
+    return not health.all_problems(view) and all(len(health.members(view, database)) == 3 for database in DATABASES)
+
+
+def served_by_all(lab, rows) -> None:
+    """A follower serves a row a moment after its leader."""
+    lab.wait(lambda: all(rows <= (lab.rows(NB, node) or set()) for node in (A, B, C)), 60, "the rows on each server")
 
 
 def test_a_server_that_was_kicked_and_has_more_than_the_leader_is_kept(lab) -> None:
@@ -59,7 +66,7 @@ def test_a_server_that_was_kicked_and_has_more_than_the_leader_is_kept(lab) -> N
         assert f"ovnswap plan recover --copy {A}" in checks["LAST-COPY"].todo
     run(lab, make(Wanted("guarded", "recover", A), lab.view(), lab.files))
     lab.wait(lambda: in_order(lab), SOON, "order")
-    assert all(rows <= lab.rows(NB, node) for node in (A, B, C))
+    served_by_all(lab, rows)
 
 
 @pytest.mark.real_ovsdb
@@ -81,7 +88,7 @@ def test_a_backup_is_put_back_after_a_total_loss(tmp_path) -> None:
         host = lab.machines.hosts[lab.view().leader(NB)[0]]
         subprocess.run([typed[0], f"--db=unix:{host.socket(NB)}", *typed[1:]], check=True)
         run(lab, make(wanted, lab.view(), lab.files))
-        assert all(rows <= lab.rows(NB, node) for node in (A, B, C))
+        served_by_all(lab, rows)
         assert len({lab.view().cluster_id(database) for database in DATABASES}) == 2
 
 
@@ -110,7 +117,7 @@ def test_rows_written_to_the_cluster_of_an_empty_disk_are_kept_in_a_file(lab) ->
     assert any(A in note or "another cluster" in note for note in plan.notes)
     run(lab, plan)
     lab.wait(lambda: in_order(lab), SOON, "order")
-    assert all(old <= lab.rows(NB, node) for node in (A, B, C))
+    served_by_all(lab, old)
     assert any(new <= rows for rows in lab.rows_aside(NB, frozenset({cluster})).values())
 
 
@@ -133,4 +140,4 @@ def test_the_copies_that_the_start_script_has_kept_are_recovered_from() -> None:
         advice = diagnose(lab.view(), {node: lab.files(node) for node in (A, B, C)})
         assert "ovnswap plan recover" in advice[0].todo
         run(lab, make(Wanted("guarded", "recover", ""), lab.view(), lab.files))
-        assert all(rows <= lab.rows(NB, node) for node in (A, B, C))
+        served_by_all(lab, rows)
