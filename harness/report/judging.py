@@ -20,10 +20,16 @@ SETTLES = 120.0
 
 
 def settle(executor: LabExecutor) -> None:
-    """Wait until both databases are in order, for at most :data:`SETTLES`. A timeout is no error here: :func:`judge`
-    reports what is wrong."""
+    """Wait until both databases are in order and ovn-central's pods are Ready, which a pod is not while its servers
+    join; for at most :data:`SETTLES`. A timeout is no error here: :func:`judge` reports what is wrong."""
+
+    def settled() -> bool:
+        view = executor.view()
+        pods = (view.central_pod(node.name) for node in view.labelled() if node.ready)
+        return not health.all_problems(view) and all(pod is None or pod.ready for pod in pods)
+
     with contextlib.suppress(WaitTimeout):
-        executor.wait(lambda: not health.all_problems(executor.view()), SETTLES, "both databases to be in order")
+        executor.wait(settled, SETTLES, "both databases to be in order")
 
 
 def judge(

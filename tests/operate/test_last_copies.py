@@ -20,11 +20,15 @@ from harness.cluster import CENTRAL, Database, health
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput, NothingToDo, OvnswapError, Refused, StepFailed
+from harness.procedures import lookup
+from harness.procedures.plan import Plan
 from harness.procedures.wanted import Wanted, make
 from harness.procedures.ways_out import diagnose
+from harness.report.judging import judge, settle
 from harness.report.script import calls, functions, settings
 from harness.runner.runner import run
-from harness.steps import AwaitVoter, SetAside
+from harness.runner.session import JudgedSession
+from harness.steps import AwaitInOrder, AwaitVoter, SetAside
 from harness.tape import Tape
 
 A, B, C = (f"kube-ovn-control-plane{number}" for number in ("", 2, 3))
@@ -296,3 +300,17 @@ def test_a_cluster_that_was_founded_between_two_steps_ends_a_wait_unless_the_pla
 
         with pytest.raises(OvnswapError, match=ends):
             run(lab, replace(plan, verb=verb, steps=typed), watch=watch)
+
+
+def test_a_run_is_judged_when_the_servers_that_still_join_are_in():
+    """Right after a total loss the first server leads a cluster of one, and a restore is done in a second."""
+    with closing(executors.create("sim", ClusterSpec(members=3))) as lab:
+        hurt(lab, 90, (FaultKind.SLOW_START, B, C), (FaultKind.WIPE, A, B, C), (FaultKind.CRASH, A, B, C))
+        first = lookup.target(lab.view().node(A))
+        plan = Plan("guarded", "restore", None, first, (AwaitInOrder(),), "the last step of a restore")
+        session = JudgedSession(lab, plan=plan)
+        assert session.attempt(plan).error is None
+        assert len(health.members(lab.view(), NB)) == 1
+        settle(session)
+        end = judge(lab, plan, None, session.monitor, session.before, finished=True)
+        assert (end.violations, len(end.members["nb"]), len(end.members["sb"])) == ((), 3, 3)
