@@ -171,3 +171,9 @@ def test_the_node_of_a_deleted_agent_is_asked_until_the_successor_is_ready(monke
     assert memory.restarts(old.name)
     *_, last = (memory.completed(look_at(cluster, whole=False), set(), (), 0.0) for _ in range(3))
     assert "successor" in [pod.name for pod in last.pods]
+
+
+def test_an_agent_that_has_no_node_yet_is_deleted_without_a_question() -> None:
+    cluster = healthy(3, 2)
+    name = next(pod.name for pod in cluster.pods if pod.node == E)
+    assert remembered(cluster.put_pod(name, node=None)).restarts(name)

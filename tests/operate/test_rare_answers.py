@@ -13,10 +13,12 @@ import pytest
 from kubernetes.client.exceptions import ApiException
 from support_door import lab, real  # noqa: F401
 
-from harness.cluster import CENTRAL, Database, NodeFiles
+from harness.cluster import CENTRAL, Database, NodeFiles, run_record
 from harness.cluster.client_history import Write
+from harness.cluster.run_record import RunRecord
 from harness.errors import StepFailed
 from harness.executor import Reply
+from harness.executors.cluster import Changer, is_rolling
 from harness.executors.kube import lease, pod_exec
 from harness.executors.kube.api import Failure
 from harness.runner import cluster_writes, journal
@@ -285,3 +287,29 @@ def test_a_command_is_followed_until_its_connection_breaks_or_its_time_is_over(m
 def test_failures_of_an_exec_without_the_usual_words() -> None:
     assert "500" in pod_exec.ended(b"", b"", b'{"status": "Failure", "code": 500}').error
     assert pod_exec._refused(ApiException(403, "Forbidden")).verdict is pod_exec.Verdict.NOT_STARTED
+
+
+def test_a_deployment_that_was_made_anew_is_not_taken_for_an_old_list() -> None:
+    def deployment(uid: str, generation: int) -> dict:
+        return {"metadata": {"name": CENTRAL, "uid": uid, "generation": generation}}
+
+    changer = Changer(SimpleNamespace(lock=object()), "kube-system")
+    changer.seen("Deployment", deployment("ours", 7))
+    assert changer.looked("Deployment", deployment("ours", 1)) == deployment("ours", 7)
+    assert changer.looked("Deployment", deployment("new", 1)) == deployment("new", 1)
+
+
+def test_a_rollout_whose_last_old_pod_is_being_deleted_has_nothing_left_to_replace(lab) -> None:
+    view = lab.view()
+    old = replace(view.central_pod(THIRD), env={"NODE_IPS": "old"}, template="old")
+    assert is_rolling(view.workloads, [old])
+    assert not is_rolling(view.workloads, [replace(old, terminating=True)])
+
+
+def test_the_step_is_written_to_the_record_of_this_run_and_to_no_other(lab, real) -> None:
+    earlier = RunRecord("earlier", "add", SPARE, state="done", step="31/31 last")
+    real.lock.step = "2/25 back up"
+    real.lock.remember((earlier, RunRecord(real.lock.run_id, "remove", THIRD)))
+    notes = lab.kube.store.get("Lease", "kube-system", lease.NAME)["metadata"]["annotations"]
+    steps = {one.run_id: one.step for one in run_record.load(notes[lease._RUNS])}
+    assert steps == {"earlier": "31/31 last", real.lock.run_id: "2/25 back up"}

@@ -7,15 +7,16 @@ from dataclasses import replace
 import pytest
 from support_troubles import AT, troubled
 
-from harness.cluster import CENTRAL, Database
+from harness.cluster import CENTRAL, Database, health
 from harness.cluster.preflight import REFUSED, Check
 from harness.errors import NothingToDo
-from harness.procedures import order_steps, ways_out
+from harness.procedures import order_steps, orders, ways_out
+from harness.procedures.no_copy import LOOKS
 from harness.procedures.wanted import Wanted, make
-from harness.steps import ClearFiles, kubectl_ko
+from harness.steps import ClearFiles, RemoveStale, StopCentral, kubectl_ko
 from harness.steps.foreseen import with_central
 from harness.steps.leadership import needed
-from harness.steps.repair import runs_well
+from harness.steps.repair import keeps_majority, runs_well
 
 
 def plan(cluster, *words):
@@ -76,3 +77,31 @@ def test_a_node_that_is_no_member_is_not_needed_even_where_the_majority_is_lost(
     view = troubled("3, down both bc").view
     assert needed(view, AT["a"]) is not None
     assert needed(view, AT["d"]) is None
+
+
+def test_a_change_for_which_the_search_finds_no_order_is_refused(monkeypatch):
+    monkeypatch.setattr(order_steps, "best", lambda _: orders.Order((), orders.Cost(), orders.LIMIT))
+    assert [check.id for check in plan("3", "add", "d").refusals] == ["NO-ORDER"]
+
+
+def test_a_repair_that_stops_ovn_central_removes_the_ghost_of_the_stalled_database_afterwards():
+    made = troubled("3, kicked sb c, ghost nb c, down nb c")
+    steps = make(Wanted("guarded", "repair", "c", accept_stall=True), made.view, made.files).steps
+    stop = next(number for number, step in enumerate(steps) if isinstance(step, StopCentral))
+    assert [step.database for step in steps[stop:] if isinstance(step, RemoveStale)] == [Database.NB]
+
+
+def test_a_member_that_knows_no_leader_does_not_count_for_the_majority_after_a_kick():
+    view = troubled("3").view
+    gone = [entry for entry in health.members(view, Database.NB) if AT["c"] in entry.address]
+    assert keeps_majority(view, Database.NB, gone) is None
+    lost = view.report(Database.NB, "b")
+    reports = (
+        replace(one, status=replace(one.status, leader="unknown")) if one is lost else one for one in view.reports
+    )
+    assert "1 of the 2" in keeps_majority(replace(view, reports=tuple(reports)), Database.NB, gone).seen
+
+
+def test_where_nobody_has_looked_at_the_files_the_way_out_names_the_command_that_looks():
+    made = troubled("3, crashing bc, no-leader both, files-unseen")
+    assert LOOKS in ways_out.diagnose(made.view)[0].todo
