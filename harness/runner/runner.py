@@ -129,8 +129,9 @@ class Runner:
         self._changed = False
         self._size = 0
         self._begun: Step | None = None
+        self._guards = plan.procedure == "guarded" and plan.verb in (*CHANGES, "repair")
         self._clusters: set[str | None] = set()
-        self._held: list[Step] = []
+        self._held_before: Step | None = None
 
     def run(self) -> RunResult:
         """Run every step.
@@ -166,7 +167,7 @@ class Runner:
         except OvnswapError as error:
             self._note("stopped", error=type(error).__name__, seen=error.seen, why=error.why, todo=error.todo)
             self._hold()
-            if self._changed and self._clusters and isinstance(error, StepFailed):
+            if self._changed and self._guards and isinstance(error, StepFailed):
                 with suppress(OvnswapError):  # somebody may have put the clients' addresses back: their writes wait
                     for host in sorted(unknown_to_writers(view := self._executor.view())):
                         hand_over(self._executor, view.name_at(host))
@@ -177,7 +178,7 @@ class Runner:
 
     def _hold(self) -> None:
         """Somebody else may have let the rollout go that this plan holds, or took over from a run that held it."""
-        done = [*self._held, *(one.step for one in self._outcomes if one.outcome != "failed")]
+        done = [self._held_before, *(one.step for one in self._outcomes if one.outcome != "failed")]
         last = next((one for one in reversed(done) if isinstance(one, PauseRollout | ResumeRollout)), None)
         if not isinstance(last, PauseRollout):
             return
@@ -196,9 +197,9 @@ class Runner:
         started = self._executor.now()
         self._tell("started", number, step)
         view = self._executor.view()  # a person may have taken an hour for the answer
-        if number == 1 and self._plan.procedure == "guarded" and self._plan.verb in (*CHANGES, "repair"):
+        if number == 1 and self._guards:
             self._clusters = {status.cluster_id for db in DATABASES for _, status in view.statuses(db)}
-            self._held = [pause for pause in [PauseRollout(CENTRAL)] if pause.satisfied(view)]
+            self._held_before = pause if (pause := PauseRollout(CENTRAL)).satisfied(view) else None
         if step.satisfied(view):
             self._finish(number, step, "skipped", started, "")
             return
@@ -267,10 +268,8 @@ class Runner:
                 if waiting != last:
                     self._tell("waiting", number, step, waiting)
                 step.tend(self._executor, view)
-                new = [
-                    name for db in DATABASES for name, one in view.leaders(db) if one.cluster_id not in self._clusters
-                ]
-                if not (new and self._clusters):
+                leaders = (pair for db in DATABASES for pair in view.leaders(db) if self._clusters)
+                if not (new := [name for name, one in leaders if one.cluster_id not in self._clusters]):
                     united = view.at
                 elif view.at - united > SPLIT:
                     seen, why = f"{new[0]} leads a cluster that was founded meanwhile", "clients write to both"
