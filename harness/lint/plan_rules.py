@@ -70,7 +70,7 @@ def changes(looked: Looked) -> Iterator[Change]:
     for number, step in enumerate(order):
         if number not in places:
             if isinstance(step, SetEnv) and step in order[:number]:
-                continue  # it has the value since then
+                continue  # an earlier step sets the same value
             place = min((places[later] for later in places if later > number), default=-1)
             yield Change(
                 MISSING, lines[place], step, f"the plan has a step before this: {step.title}", is_first=not number

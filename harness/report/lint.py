@@ -19,9 +19,10 @@ def lines(books: Sequence[Runbook], found: Sequence[Finding]) -> list[str]:
     out = []
     for book in books:
         about = f"{book.verb} {book.node.name}" + (f" by {book.newcomer.name}" if book.newcomer else "")
-        how = f"{about}: {len(book.steps)} steps, {sum(not one.fails for one in book.unclear)} lines not understood"
+        steps, unclear = len(book.steps), sum(not one.fails for one in book.unclear)
+        how = f"{about}: {steps} step{'s' * (steps != 1)}, {unclear} line{'s' * (unclear != 1)} not understood"
         how += f", {len(book.untried)} can't be tried" if book.untried else ""
-        how = f"{book.changes} changes" if book.changes else how
+        how = f"{book.changes} change{'s' * (book.changes > 1)}" if book.changes else how
         out.append(f"{book.name}:{book.line}: {how}" + (f"; {clean(book.way)}" if book.exported is None else ""))
     for one in found:
         out.append(f"{one.file}:{one.line}: {one.level}: {one.rule}: {clean(one.seen)}")
