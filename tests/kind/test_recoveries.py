@@ -6,6 +6,7 @@ Each leaves the cluster in order, so the next one goes on with it.
 from __future__ import annotations
 
 from collections.abc import Iterator
+from functools import partial
 
 import pytest
 from ends import Client, assert_ended
@@ -93,8 +94,8 @@ def test_a_member_whose_files_are_spoilt(
 def test_two_of_three_disks_are_lost(as_it_is: KindExecutor, onlooker: Operator, client: Client, ovn_record) -> None:
     survivor, *lost = (node.name for node in as_it_is.view().labelled())
     break_disks(as_it_is, FaultKind.WIPE, *lost)
-    held = {database: as_it_is.rows(database, survivor) for database in DATABASES}
-    assert all(held.values())
+    # A server drops its clients when it loses its cluster, so one question may get no answer.
+    held = {db: as_it_is.wait(partial(as_it_is.rows, db, survivor), 60.0, f"rows of {db}") for db in DATABASES}
     as_it_is.wait(lambda: not any(map(as_it_is.view().leader, DATABASES)), SHOWS_WITHIN, "leaders to notice it")
     shown = named_by_status(as_it_is, onlooker, "plan recover")
     began = as_it_is.now()
