@@ -2,15 +2,19 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 import pytest
 from ends import Client, assert_ended
 from operators import Operator
 
-from harness.cluster import CENTRAL, DATABASES
+from harness.cluster import CENTRAL, DATABASES, Database
 from harness.errors import ExitCode
 from harness.executors.kind.executor import KindExecutor
 from harness.executors.kind.faults import TABLE, docker
+from harness.executors.kube import ovsdb_commands
 from harness.procedures.wanted import Wanted, make
+from scenarios import support
 
 pytestmark = [pytest.mark.ovn(backends=["kind"]), pytest.mark.timeout(3600)]
 
@@ -47,8 +51,10 @@ def test_an_image_that_somebody_sets_meanwhile_is_not_rolled_out(
     assert anew.view().workload(CENTRAL).paused
     pods = anew.api.read("core", "list_namespaced_pod", namespace, label_selector=f"app={CENTRAL}")["items"]
     assert not [pod for pod in pods if "somebody-elses" in pod["spec"]["containers"][0]["image"]]
-    ovn_record(stall=longest_stall(client), told=typed.complaint)
-    assert longest_stall(client) <= anew.timing.election
+    stalls = {database.value: client.history().longest_stall(database) for database in DATABASES}
+    ovn_record(stall=stalls, told=typed.complaint)
+    assert stalls["nb"] <= anew.timing.election  # a stall in sb alone is ovn-northd's
+    assert "OUTAGE" not in typed.out
 
 
 def test_a_node_that_drops_all_packets_is_replaced_one_pod_at_a_time(
@@ -72,6 +78,8 @@ def test_a_node_that_drops_all_packets_is_replaced_one_pod_at_a_time(
         assert {node.name for node in anew.view().labelled()} & {dead, spare} == {spare}
     finally:
         docker("exec", dead, "nft", "delete", "table", *TABLE.split())
+        # Its API server has crashed all the while; a new kubelet starts it at once, not after a back-off of 5 minutes.
+        docker("exec", dead, "systemctl", "restart", "kubelet")
 
 
 def test_of_two_runs_that_begin_at_once_one_changes_the_cluster(
@@ -94,3 +102,37 @@ def test_of_two_runs_that_begin_at_once_one_changes_the_cluster(
         stalls = zip(run.steps, run.stalls(client.history(), database), strict=True)
         ovn_record(**{database.value: [f"{step.number} {step.title}: {s:.0f} s" for step, s in stalls if s > 3]})
     ovn_record(stall=longest_stall(client))
+
+
+def let_lead(lab: KindExecutor, node: str) -> None:
+    """Hand nb's leadership on until ``node`` has it, without the lock, as a person would."""
+    command = ("cluster/failure-test", "transfer-leadership")
+    for _ in range(20):
+        if (leader := support.leader(lab, Database.NB)) == node:
+            return
+        lab._in(leader, lambda at: ovsdb_commands.tell(lab.api, at, Database.NB, "hand over", *command))
+        lab.wait(lambda: support.leader(lab, Database.NB) != leader, 60.0, "another leader")
+    raise AssertionError(f"{node} does not get the lead")
+
+
+def test_the_way_back_founds_no_second_cluster_while_the_newcomer_leads(
+    anew: KindExecutor, operator: Operator, client: Client, ovn_record
+) -> None:
+    """The first node of NODE_IPS would found one if it came back with a list that lacks the leader."""
+    before = anew.view()
+    first, spare = before.node_at(before.node_ips[0]).name, before.nodes[-1].name
+    plan = make(Wanted("guarded", "replace", first, spare), before, anew.files)
+    run = operator.begin("apply", "replace", first, "--with", spare)
+    for event in run.events():
+        if event["event"] == "step" and plan.steps[event["number"] - 1].title == "roll pod 2 of 3":
+            run.kill()
+            break
+    let_lead(anew, spare)
+    typed = operator.type("abort", "--back", "--yes")
+    ovn_record(said=typed.err, printed=typed.out, stall=client.history().longest_stall(Database.NB))
+    assert typed.code == ExitCode.OK, typed.err
+    assert_ended(anew, replace(plan, old=plan.new, new=plan.old), client.history())
+    for database in DATABASES:
+        statuses = dict(anew.view().statuses(database))
+        assert statuses.keys() == {node.name for node in before.labelled()}
+        assert {status.cluster_id for status in statuses.values()} == {before.cluster_id(database)}
