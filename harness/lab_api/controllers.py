@@ -492,8 +492,7 @@ class _Follower:
         self._running.is_over = len(suspects(self.changes)) == self._until
         if self._running.is_over or self._fault(change.number) == "killed":
             for box in self._lab.boxes:
-                box.process.kill()
-                box.process.wait()
+                box.kill()
         if self._fault(change.number) == "answer-lost":
             raise ConnectionResetError
 

@@ -12,11 +12,12 @@ import os
 import re
 import shlex
 import shutil
+import signal
 import socket
 import subprocess
 import sys
 from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
 from pathlib import Path
 
@@ -26,6 +27,9 @@ from harness.lab_api.folders import KUBECONFIG, MODULE, PLUGIN, install, launche
 
 API, CLOCK = 6443, 6444
 """Ports in the sandbox's own network."""
+
+ENDS_WITHIN = 10.0
+"""Seconds that the killed processes of a sandbox get to end."""
 
 MEMORY = 256 * 1024**2
 """Bytes that may be written to each of its directories."""
@@ -103,6 +107,18 @@ class Sandbox:
     def begin(self) -> None:
         """Let it run."""
         self.channel.sendall(b"!")
+
+    def kill(self) -> None:
+        """End it now. A killed bubblewrap would take its processes along only a moment later, in which a program may
+        get its answer and go on. So its child is killed: the first process of the namespace, which ends after all
+        others (pid_namespaces(7)), and bubblewrap after that."""
+        if self.process.poll() is None:
+            with suppress(OSError, subprocess.TimeoutExpired):
+                for child in _read(f"/proc/{self.process.pid}/task/{self.process.pid}/children").split():
+                    os.kill(int(child), signal.SIGKILL)
+                    self.process.wait(ENDS_WITHIN)
+        self.process.kill()
+        self.process.wait()
 
 
 def rest(boxes: Sequence[Sandbox]) -> int | None:

@@ -352,7 +352,7 @@ class _Watched:
             if (asked.number, position) == (last, Position.AFTER):
                 self.longest = -math.inf
                 for box in lab.boxes if lab else ():
-                    box.process.kill()
+                    box.kill()
 
         changes.before_change, changes.after_change = partial(come, Position.BEFORE), partial(come, Position.AFTER)
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import os
 import random
 import re
 import shlex
@@ -416,6 +417,24 @@ def test_one_that_never_waits_is_ended(runs: Runs, monkeypatch: pytest.MonkeyPat
     monkeypatch.setattr(controllers, "MAY_LAG", 3.0)
     ran = runs("while True:\n    pass")
     assert [(reason.end, reason.words[:26]) for reason in ran.reasons] == [("restless", "the controller never waits")]
+
+
+@in_a_sandbox
+def test_no_process_of_a_killed_sandbox_is_left_to_take_its_answer(tmp_path: Path) -> None:
+    for name in ("kubeconfig", "inventory"):
+        (tmp_path / name).touch()
+    for _ in range(5):
+        ours, theirs = os.pipe()
+        program = ("bash", "-c", "for n in {1..30}; do /bin/sleep 1000 & done; echo runs; wait")
+        with open(ours, "rb", 0) as output, sandbox.opened(tmp_path, program, (), theirs) as box:
+            os.close(theirs)
+            box.begin()
+            assert output.read(5) == b"runs\n"
+            box.kill()
+            os.set_blocking(ours, False)
+            assert output.read() == b"", "the pipe has no writer any more"
+        for one in box.sockets:
+            one.close()
 
 
 @sampled
