@@ -15,6 +15,7 @@
 # have IPv6 addresses alone) and LAB_NAMESPACE (default: kube-system) may be set. "lab" is our own image and start script around
 # Debian's OVN, without a data plane; "kube-ovn" is the chart of the real thing, which needs helm, Docker's registry and the
 # kernel module openvswitch, and was never run. Default: lab.
+# LAB_VERSION_COMPATIBILITY sets OVN_VERSION_COMPATIBILITY in ovn-central of the "lab" installation (chart v2 sets 25.03).
 # LAB_SCRIPTS is a directory with a start-db.sh, and other scripts, that are used in place of the lab's own: dist/images of a
 # clone of Kube-OVN, at the release that LAB_RELEASE names. LAB_BASE names the image that they want: with ovn-ctl, GNU coreutils,
 # grep and sed, OVN_DBDIR=/etc/ovn, and /usr/share/openvswitch/local-config.ovsschema, which OVS has in its sources (ovsdb/).
@@ -223,7 +224,8 @@ install_lab() {
   load_image
   version=$(kc version -o json | sed -n '/serverVersion/,$p' | sed -nE 's/.*"gitVersion": "v([0-9]+\.[0-9]+).*/\1/p')
   "$PYTHON" ci/kind/manifests.py --image "$IMAGE" --release "$RELEASE" --kubernetes "$version" --node-ips "$(node_ips)" \
-    --namespace "$NAMESPACE" ${PLACEMENT:+--placement "$PLACEMENT"} ${TLS:+--ssl} >"$DIR/manifests.json"
+    --namespace "$NAMESPACE" ${PLACEMENT:+--placement "$PLACEMENT"} ${TLS:+--ssl} \
+    --version-compatibility "${LAB_VERSION_COMPATIBILITY:-}" >"$DIR/manifests.json"
   kc get namespace "$NAMESPACE" >/dev/null 2>&1 || quiet kc create namespace "$NAMESPACE"
   quiet kc delete secret kube-ovn-tls -n "$NAMESPACE" --ignore-not-found
   if [ -n "$TLS" ]; then
@@ -329,6 +331,7 @@ status() {
 
 check_install() {
   [ -z "$SCRIPTS" ] || [ -f "$SCRIPTS/start-db.sh" ] || die "LAB_SCRIPTS: there is no start-db.sh in $SCRIPTS; name dist/images of a clone of Kube-OVN"
+  [ "$INSTALL" = lab ] || [ -z "${LAB_VERSION_COMPATIBILITY:-}" ] || die "LAB_VERSION_COMPATIBILITY requires LAB_INSTALL=lab"
   [ "$INSTALL" = lab ] || [ -z "$IPV6" ] || die "LAB_IPV6 is for LAB_INSTALL=lab"
   [ "$INSTALL" = lab ] || [ "$NAMESPACE" = kube-system ] || die "LAB_NAMESPACE is for LAB_INSTALL=lab"
   [ "$INSTALL" = lab ] || [ "$INSTALL" = kube-ovn ] || die "LAB_INSTALL is lab or kube-ovn, not $INSTALL"

@@ -13,6 +13,7 @@ from string import Template
 from fake_kube.cluster import Cluster
 from fake_kube.objects import Object
 from fake_kube.profile import KubeOvnProfile
+from fake_kube.start_script import VERSION_COMPATIBILITY
 
 MASTER_LABEL: tuple[str, str] = ("kube-ovn/role", "master")
 CENTRAL = "ovn-central"
@@ -37,6 +38,7 @@ def install(
     clients: bool = True,
     directory: str = DIRECTORY,
     chart_v2: bool = False,
+    version_compatibility: str = "",
 ) -> None:
     """Label ``nodes`` (names or addresses of existing ones) and create the workloads, as :func:`workloads` has them.
 
@@ -57,6 +59,7 @@ def install(
         extra_workloads=extra_workloads,
         image=f"docker.io/kubeovn/kube-ovn:{profile.release}",
         directory=directory,
+        version_compatibility=version_compatibility,
     )
     for item in made if clients else made[:1]:
         if chart_v2:
@@ -80,12 +83,14 @@ def workloads(
     extra_workloads: bool | Collection[str] = False,
     image: str = "",
     directory: str = DIRECTORY,
+    version_compatibility: str = "",
 ) -> list[Object]:
     """The workloads that use the databases, ovn-central first.
 
     ``placement`` is ``"selector"`` or ``"affinity"`` (default: what the release's chart uses); with affinity and an
     empty label value the label only has to exist. ``extra_workloads`` adds what the documented procedure forgets:
-    ovn-ic-controller (from 1.11 on) and ovs-ovn-dpdk, or the one of the two that it names.
+    ovn-ic-controller (from 1.11 on) and ovs-ovn-dpdk, or the one of the two that it names. ``version_compatibility``
+    is the value of OVN_VERSION_COMPATIBILITY in ovn-central; the variable is left out if it is empty.
     """
     if placement not in (None, "selector", "affinity"):
         raise ValueError(f"placement {placement!r} is neither 'selector' nor 'affinity'")
@@ -94,6 +99,8 @@ def workloads(
     central["replicas"] = known[CONTROLLER]["spec"]["replicas"] = members
     pod, (key, value) = central["template"]["spec"], label
     pod["containers"][0]["livenessProbe"]["failureThreshold"] = profile.liveness_failures
+    if version_compatibility:
+        pod["containers"][0]["env"].append({"name": VERSION_COMPATIBILITY, "value": version_compatibility})
     if profile.affinity if placement is None else placement == "affinity":
         wanted = {"operator": "In", "values": [value]} if value else {"operator": "Exists"}
         terms = {"nodeSelectorTerms": [{"matchExpressions": [{"key": key, **wanted}]}]}

@@ -65,7 +65,8 @@ class KubeOvnProfile:
     never joined is removed, or None. ``fix_cluster`` and ``rebuild_cluster``: what a damaged file gets.
     ``joining_is_healthy``: the health check overlooks a server that has not joined yet. ``integrity_check``: a leader
     with fewer servers than NODE_IPS has items deletes its own database. ``agents_see_databases``: ovs-ovn has the
-    directory of ovn-central's databases, too.
+    directory of ovn-central's databases, too. ``sets_version_compatibility``: if OVN_VERSION_COMPATIBILITY is not
+    empty, the start script writes it to the leader of nb, and exits if that leader is not in NODE_IPS.
     """
 
     release: str
@@ -83,6 +84,7 @@ class KubeOvnProfile:
     affinity: bool
     has_ic_controller: bool
     agents_see_databases: bool
+    sets_version_compatibility: bool = True
 
     @property
     def writes_header(self) -> bool:
@@ -125,6 +127,7 @@ def kube_ovn_profile(release: str) -> KubeOvnProfile:
         affinity=since(16, branches={15: 18}),
         has_ic_controller=since(11),
         agents_see_databases=not since(14),
+        sets_version_compatibility=since(12, 5),
     )
 
 

@@ -17,6 +17,7 @@ from fake_kube.runtime import Clock, Timer
 
 QUERY_TIMEOUT = 10.0
 CONNECT_TIMEOUT = 30.0
+VERSION_COMPATIBILITY = "OVN_VERSION_COMPATIBILITY"
 
 
 class FileKind(Enum):
@@ -173,6 +174,18 @@ class WriteGlobal:
 
 
 @dataclass(frozen=True, slots=True)
+class SetVersionCompatibility:
+    """A leader-only ``ovn-nbctl`` call that sets the NB_Global option ``version_compatibility`` to ``value``.
+
+    The script reads the option and then writes it. Each call tries every address once and does not wait for an
+    election. Answer: "" on success, or an error message if none of ``addresses`` is the leader of nb.
+    """
+
+    addresses: tuple[str, ...]
+    value: str
+
+
+@dataclass(frozen=True, slots=True)
 class StartNorthd:
     """Start ovn-northd with connections to ``addresses`` (empty: the local sockets). No answer needed."""
 
@@ -214,6 +227,7 @@ Request: TypeAlias = (
     | StartServer
     | AwaitConnected
     | WriteGlobal
+    | SetVersionCompatibility
     | StartNorthd
     | StopAll
     | Print
@@ -243,7 +257,7 @@ def start_script(env: Mapping[str, str], profile: KubeOvnProfile) -> Script:
         node_ips = "".join(node_ips.split())
     try:
         if node_ips:
-            yield from _clustered(node_ips, own, profile)
+            yield from _clustered(node_ips, own, profile, env)
         else:
             # Empty NODE_IPS: serve whatever file is there, without raft if there is none.
             for db in BOTH:
@@ -262,7 +276,9 @@ def in_node_ips(node_ips: str, own: str, *, exact: bool) -> bool:
     return own in node_ips.split(",") if exact else own in node_ips
 
 
-def _clustered(node_ips: str, own: str, profile: KubeOvnProfile) -> Generator[Request, Any, None]:
+def _clustered(
+    node_ips: str, own: str, profile: KubeOvnProfile, env: Mapping[str, str]
+) -> Generator[Request, Any, None]:
     if not in_node_ips(node_ips, own, exact=profile.gate_exact):
         yield Print(f"ERROR! host ip {own} not in env NODE_IPS {node_ips}")
         raise _Exit
@@ -278,7 +294,10 @@ def _clustered(node_ips: str, own: str, profile: KubeOvnProfile) -> Generator[Re
             remotes[db] = (yield from _find_leader(db, peers)) or first
     elif first == own:
         remotes = dict.fromkeys(BOTH)
-    yield from _start_all(remotes, peers)
+    # With TLS, the branch of the script that may bootstrap a cluster does not set the option.
+    skipped = remotes["nb"] is None and env.get("ENABLE_SSL", "false") != "false"
+    compatibility = env.get(VERSION_COMPATIBILITY, "") if profile.sets_version_compatibility and not skipped else ""
+    yield from _start_all(remotes, peers, compatibility)
 
 
 def _find_leader(db: str, peers: tuple[str, ...]) -> Generator[Request, Any, str | None]:
@@ -289,8 +308,13 @@ def _find_leader(db: str, peers: tuple[str, ...]) -> Generator[Request, Any, str
     return None
 
 
-def _start_all(remotes: Mapping[str, str | None], peers: tuple[str, ...]) -> Generator[Request, Any, None]:
-    """ovn-ctl: both servers, northd. A server that does not run is noticed only when all has been started."""
+def _start_all(
+    remotes: Mapping[str, str | None], peers: tuple[str, ...], compatibility: str
+) -> Generator[Request, Any, None]:
+    """Start both servers and northd, as ovn-ctl does. A server that failed to start ends the script afterwards.
+
+    If ``compatibility`` is not empty, the script exits before it starts northd unless one of ``peers`` leads nb.
+    """
     failed = False
     for db in BOTH:
         remote = remotes[db]
@@ -304,6 +328,9 @@ def _start_all(remotes: Mapping[str, str | None], peers: tuple[str, ...]) -> Gen
             failed = True
             yield Print(refused)
         yield AwaitConnected(db)
+    if compatibility and (error := (yield SetVersionCompatibility(peers, compatibility))):
+        yield Print(error)
+        raise _Exit
     yield StartNorthd(peers)
     if remotes["nb"] is None:
         yield WriteGlobal()

@@ -30,10 +30,13 @@ def main() -> None:
     parser.add_argument("--namespace", default="kube-system")
     parser.add_argument("--placement", choices=("selector", "affinity"), help="default: what the release's chart has")
     parser.add_argument("--ssl", action="store_true", help="ENABLE_SSL, with keys from the secret kube-ovn-tls")
+    parser.add_argument("--version-compatibility", default="", help="the value of OVN_VERSION_COMPATIBILITY")
     given = parser.parse_args()
     minor = int(given.kubernetes.split(".")[1].rstrip("+"))
     profile = kube_ovn_profile(given.release)
-    items = objects(given.image, profile, minor, given.node_ips, given.placement, given.ssl)
+    items = objects(
+        given.image, profile, minor, given.node_ips, given.placement, given.ssl, given.version_compatibility
+    )
     for item in items:
         for named in (item["metadata"], *item.get("subjects", ())):  # the object, and the accounts that it refers to
             named["namespace"] = given.namespace
@@ -41,10 +44,23 @@ def main() -> None:
 
 
 def objects(
-    image: str, profile: KubeOvnProfile, minor: int, node_ips: str, placement: str | None, ssl: bool = False
+    image: str,
+    profile: KubeOvnProfile,
+    minor: int,
+    node_ips: str,
+    placement: str | None,
+    ssl: bool = False,
+    compatibility: str = "",
 ) -> list[Object]:
     """``minor``: of Kubernetes 1.x; DaemonSets surge from 1.22 on."""
-    made = workloads(profile, len(node_ips.split(",")), node_ips, placement=placement, image=image)
+    made = workloads(
+        profile,
+        len(node_ips.split(",")),
+        node_ips,
+        placement=placement,
+        image=image,
+        version_compatibility=compatibility,
+    )
     return [
         *permissions(),
         *(service(name, port) for name, port in (("nb", 6641), ("sb", 6642), ("northd", 6643))),

@@ -26,6 +26,7 @@ def variables(profile: KubeOvnProfile, election_ms: int = 5000) -> dict[str, str
         "JOINING_IS_HEALTHY": _flag(profile.joining_is_healthy),
         "DUPLICATE_STRIKES": str(profile.duplicate_leader.strikes),
         "INTEGRITY_CHECK": _flag(profile.integrity_check),
+        "SETS_VERSION_COMPATIBILITY": _flag(profile.sets_version_compatibility),
         "ELECTION_MS": str(election_ms),
     }
 

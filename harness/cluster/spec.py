@@ -19,6 +19,9 @@ TODAY = Versions(kubernetes=(1, 36), kube_ovn="v1.16.2", ovs="3.5")
 """What new installations have in December 2026 (docs/facts.md): ``lab``, ``gate`` and ``rehearse`` begin with them."""
 
 
+CHART_V2_VERSION_COMPATIBILITY = "25.03"
+"""The default value of OVN_VERSION_COMPATIBILITY in the Helm chart kube-ovn-v2."""
+
 EXTRA_WORKLOADS = ("ovn-ic-controller", "ovs-ovn-dpdk")
 """Clients of ovn-central that not every installation has."""
 
@@ -65,6 +68,10 @@ class ClusterSpec:
     and where they keep the databases. ``chart_v2``: it was installed from Helm's chart kube-ovn-v2, whose workloads
     choose their pods by other labels. ``mac_prefix`` is what northd has drawn for the installation, "" if that does not
     matter (``ovsdb`` only).
+
+    ``version_compatibility`` is the value of OVN_VERSION_COMPATIBILITY in ovn-central. If it is not empty, a pod can
+    only start while the leader of nb is in its NODE_IPS. It is independent of ``chart_v2``, because chart v1 also sets
+    the variable after an upgrade.
     """
 
     members: int = 3
@@ -87,6 +94,7 @@ class ClusterSpec:
     directory: str = "/etc/origin/ovn"
     mac_prefix: str = ""
     chart_v2: bool = False
+    version_compatibility: str = ""
 
     def node_names(self) -> tuple[str, ...]:
         if self.nodes:

@@ -111,6 +111,7 @@ class FakeKubernetes(ClusterExecutor, Generic[R]):
             clients=self.spec.clients,
             directory=self.spec.directory,
             chart_v2=self.spec.chart_v2,
+            version_compatibility=self.spec.version_compatibility,
         )
 
     def _formed(self) -> bool:

@@ -78,6 +78,7 @@ create_cluster() { told create_cluster "$1"; }
 create_standalone() { told create_standalone "$1"; }
 convert_standalone() { told convert_standalone "$1"; }
 join_cluster() { local db=$1 cid=$2 sid=$3; shift 3; told join_cluster "$db" "${cid:--}" "${sid:--}" "$@"; }
+set_version_compatibility() { told set_version_compatibility "$@"; }
 rejoin() { told rejoin "$@"; }
 start_server() { told start_server "$1" "${2:--}"; }
 for verb in remove_file archive_file archive_header await_connected write_global start_northd stop_all pause serve \\
@@ -114,6 +115,8 @@ class Host:
             return LeaderAnswer.LEADER if self.leaders.get(words[1]) == words[0] else LeaderAnswer.NOT_LEADER
         if verb == "live_cluster_ids":
             return self.live if len(words) > 1 else ()
+        if verb == "set_version_compatibility":
+            return "" if self.leaders.get("nb") in words[1:] else "database connection failed"
         if verb == "fix_cluster":
             return self.fixable
         return self._change(verb, db, words)
@@ -176,6 +179,8 @@ def words_of(request: Request) -> str:  # noqa: PLR0911, PLR0912
             return f"start_server {db} {'bootstrap' if bootstrap else '-'}"
         case s.AwaitConnected(db=db):
             return f"await_connected {db}"
+        case s.SetVersionCompatibility(addresses=addresses, value=value):
+            return " ".join(["set_version_compatibility", value, *addresses])
         case s.WriteGlobal():
             return "write_global"
         case s.StartNorthd(addresses=addresses):
@@ -284,6 +289,26 @@ def test_every_list_of_addresses_is_treated_alike(shell: Shell, release: str, no
     for file, leaders, header in itertools.product(FILES.values(), LEADERS.values(), (None, HEADERS["hdr"])):
         files = {"nb": _with(file, header), "sb": FILES["missing"]}
         compare(shell, release, node_ips, (files, leaders, (), 0))
+
+
+@pytest.mark.parametrize(
+    ("release", "node_ips", "ssl", "serves"),
+    [
+        ("v1.16.2", "3,4,5", "false", True),
+        ("v1.16.2", "4,5", "false", False),
+        ("v1.16.2", "5,4", "false", False),
+        ("v1.16.2", "4,5", "true", False),
+        ("v1.16.2", "5,4", "true", True),
+        ("v1.12.4", "4,5", "false", True),
+    ],
+)
+def test_both_scripts_need_nb_leader_in_node_ips_with_version_compatibility(
+    shell: Shell, release: str, node_ips: str, ssl: str, serves: bool
+) -> None:
+    host = ({"nb": MEMBER, "sb": MEMBER}, LEADERS["led"], (), 0)
+    env = {"NODE_IPS": node_ips, "POD_IP": "5", "OVN_VERSION_COMPATIBILITY": "25.03", "ENABLE_SSL": ssl}
+    compare(shell, release, node_ips, host, env)
+    assert ("serve" in by_fake(env, kube_ovn_profile(release), Host(*host))) is serves
 
 
 def test_a_substring_of_an_address_passes_the_old_gate_only(shell: Shell) -> None:

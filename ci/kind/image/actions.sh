@@ -150,6 +150,17 @@ start_server() { # start_server DB BOOTSTRAP
 
 await_connected() { ovsdb-client --timeout=30 wait "unix:$(socket "$1")" "${SCHEMA[$1]}" connected >/dev/null 2>&1 || true; }
 
+# Read the option, then write it. Both calls are leader-only, and fail if none of the addresses leads nb.
+set_version_compatibility() { # set_version_compatibility VALUE IP...
+  local value=$1 ip remotes=''
+  shift
+  for ip; do
+    remotes+=,$PROTO:[$ip]:${PORT[nb]}
+  done
+  tried ovn-nbctl "${SSL[@]}" --db="${remotes#,}" get NB_Global . options
+  tried ovn-nbctl "${SSL[@]}" --db="${remotes#,}" set NB_Global . options:version_compatibility="$value"
+}
+
 start_northd() { # start_northd IP...: the local sockets if none is given
   local db ip
   local -A servers

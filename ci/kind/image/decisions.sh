@@ -101,9 +101,22 @@ start_all() { # start_all PEER...
     fi
     await_connected "$db"
   done
+  if needs_nb_leader; then
+    set_version_compatibility "$OVN_VERSION_COMPATIBILITY" "$@"
+    if [ -n "$ERROR" ]; then
+      say "$ERROR"
+      give_up
+    fi
+  fi
   start_northd "$@"
   [ -n "${remote[nb]}" ] || write_global
   [ $failed = 0 ] || give_up
+}
+
+# Succeed if the script has to write to the leader of nb. With TLS, a node that may bootstrap skips the write.
+needs_nb_leader() {
+  [ "$SETS_VERSION_COMPATIBILITY" = 1 ] && [ -n "${OVN_VERSION_COMPATIBILITY:-}" ] || return 1
+  [ -n "${remote[nb]}" ] || [ "${ENABLE_SSL:-false}" = false ]
 }
 
 # ovs-lib's create_cluster or join_cluster: only a missing or a standalone file is touched.

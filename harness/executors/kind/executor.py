@@ -97,6 +97,8 @@ def lab(command: str, spec: ClusterSpec | None = None) -> str:
         env["LAB_MEMBERS"], env["LAB_SPARES"] = str(spec.members), str(NODES - spec.members)
         if env.get(INSTALL) != "kube-ovn":  # the chart brings its own release and placement
             env["LAB_RELEASE"], env["LAB_PLACEMENT"] = spec.versions.kube_ovn, spec.placement
+            if spec.version_compatibility:
+                env["LAB_VERSION_COMPATIBILITY"] = spec.version_compatibility
     try:
         done = subprocess.run(
             [LAB, command],

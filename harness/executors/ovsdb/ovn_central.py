@@ -220,6 +220,9 @@ class Container(BaseContainer[Host]):
                 self.serving = True
             case script.AwaitConnected(db=db, timeout=timeout):
                 self._await_connected(Database(db), self._clock.now() + timeout, answer)
+            case script.SetVersionCompatibility(addresses=addresses, value=value):
+                write = functools.partial(self._set_version_compatibility, addresses, value)
+                self._site.workers.run(lambda: self._in_background(write, answer))
             case script.WriteGlobal():
                 # It may wait for ever, so it gets no worker.
                 threading.Thread(target=self._in_background, args=(self._write_global, answer), daemon=True).start()
@@ -402,6 +405,15 @@ class Container(BaseContainer[Host]):
             self._site.workers.run(lambda: self._in_background(look, looked))
 
         again()
+
+    def _set_version_compatibility(self, addresses: tuple[str, ...], value: str) -> str:
+        """Read and then write the option with a leader-only ``ovn-nbctl``. Return the error of the write, or ""."""
+        remotes = ",".join(raft_address(address, Database.NB.client_port) for address in addresses)
+        # Each unreachable address costs a connection timeout, which has to follow the scaled clock.
+        timeout = max(1, math.ceil(script.QUERY_TIMEOUT * len(addresses) * self._scale))
+        nbctl = ("ovn-nbctl", f"--timeout={timeout}", f"--db={remotes}")
+        self.processes.tool(*nbctl, "get", "NB_Global", ".", "options")
+        return _error(self.processes.tool(*nbctl, "set", "NB_Global", ".", f"options:version_compatibility={value}"))
 
     def _write_global(self) -> None:
         """Run ``init``, which makes the one row of each database, and set probe intervals in scaled time."""

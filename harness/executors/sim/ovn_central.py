@@ -96,6 +96,8 @@ class Container(BaseContainer[Machine]):
             self._await_connected(request, answer)
         elif isinstance(request, script.WriteGlobal):
             self._write_global(answer)
+        elif isinstance(request, script.SetVersionCompatibility):
+            self._connect_to_nb_leader(request.addresses, answer)
         elif isinstance(request, script.Serve):
             return
         else:
@@ -184,6 +186,23 @@ class Container(BaseContainer[Machine]):
             self._clock.call_later(request.timeout, lambda: answer(script.LeaderAnswer.TIMEOUT))
         else:
             answer(script.LeaderAnswer.LEADER if server.is_leader else script.LeaderAnswer.NOT_LEADER)
+
+    def _connect_to_nb_leader(self, addresses: tuple[str, ...], answer: Answer) -> None:
+        """Try each address twice, once for the read and once for the write. Answer with ovn-nbctl's error, or ""."""
+        remaining = iter(addresses * 2)
+
+        def try_next(previous: object = None) -> None:
+            if self.over:
+                return
+            if previous is script.LeaderAnswer.LEADER:
+                answer("")
+            elif (address := next(remaining, None)) is not None:
+                self._ask_leader(script.Leader(address, Database.NB.value), try_next)
+            else:
+                remotes = ",".join(f"tcp:[{host}]:{Database.NB.client_port}" for host in addresses)
+                answer(f"ovn-nbctl: {remotes}: database connection failed ()")
+
+        try_next()
 
     def _await_connected(self, request: script.AwaitConnected, answer: Answer) -> None:
         database = Database(request.db)
