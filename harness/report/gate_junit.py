@@ -7,8 +7,8 @@ from collections.abc import Mapping, Sequence
 from types import MappingProxyType
 from xml.etree import ElementTree
 
-from harness.gate.verdict import GateResult
-from harness.report.gate_text import headline, real_lines
+from harness.gate.verdict import GateResult, Story
+from harness.report.gate_text import headline, place_of, real_lines
 from harness.report.rehearsal import story_lines
 
 _ILLEGAL = re.compile("[^\t\n\r\x20-\ud7ff\ue000-\ufffd]")
@@ -21,8 +21,9 @@ def junit(all_found: Sequence[GateResult], programs: Mapping[str, str] = Mapping
     for found in all_found:
         root.append(_suite(found))
     for name, wrong in programs.items():
-        suite = ElementTree.SubElement(root, "testsuite", name=_legal(name), tests="1", failures=str(int(bool(wrong))))
-        case = ElementTree.SubElement(suite, "testcase", classname=_legal(name), name="run as it is", file=_legal(name))
+        counts = {"tests": "1", "failures": str(int(bool(wrong))), "errors": "0", "skipped": "0"}
+        suite = ElementTree.SubElement(root, "testsuite", {"name": _legal(name), **counts})
+        case = ElementTree.SubElement(suite, "testcase", classname=_legal(name), name="run as it is")
         if wrong:
             ElementTree.SubElement(case, "failure", message=_legal(wrong.partition("\n")[0])).text = _legal(wrong)
     ElementTree.indent(root)
@@ -34,8 +35,7 @@ def _suite(found: GateResult) -> ElementTree.Element:
     cases = [_case(found, "lint", f"{len(found.errors)} errors" if found.errors else "", text, 0.0)]
     for stage in found.stages:
         own = [story for story in found.stories if stage.name in story.stages]
-        told = ([headline(one), f"on {one.shape}:", *story_lines(one.shortest), *real_lines(one)] for one in own)
-        text = "\n\n".join(map("\n".join, told))
+        text = "\n\n".join(_failure_text(found, story) for story in own)
         message = f"{stage.bad} of {stage.tried} runs end badly"
         cases.append(_case(found, f"{stage.name}: {stage.words}", message if own else "", text, stage.cpu))
         if not stage.tried:
@@ -47,16 +47,20 @@ def _suite(found: GateResult) -> ElementTree.Element:
     counts = {"tests": str(len(cases)), "failures": str(failed), "errors": "0", "skipped": str(skipped)}
     suite = ElementTree.Element("testsuite", {"name": _legal(found.subject.label), **counts})
     suite.set("time", f"{found.seconds:.1f}")
+    if found.subject.file:  # Jenkins' junit-10.xsd allows this attribute on a suite, but not on a test case.
+        suite.set("file", _legal(found.subject.file))
     suite.extend(cases)
     return suite
+
+
+def _failure_text(found: GateResult, story: Story) -> str:
+    heading = f"{place_of(found, story.line, story.file)}: {headline(story)}"
+    return "\n".join([heading, f"on {story.shape}:", *story_lines(story.shortest), *real_lines(story)])
 
 
 def _case(found: GateResult, name: str, failure: str, text: str, seconds: float) -> ElementTree.Element:
     case = ElementTree.Element("testcase", classname=_legal(found.subject.label), name=_legal(name))
     case.set("time", f"{seconds:.2f}")
-    if found.subject.file:
-        case.set("file", _legal(found.subject.file))
-        case.set("line", str(found.subject.line))
     if failure:
         ElementTree.SubElement(case, "failure", message=_legal(failure)).text = _legal(text)
     return case

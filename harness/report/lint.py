@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
+import os
 from collections.abc import Sequence
 from dataclasses import asdict
+from pathlib import Path
 from typing import Any
+from urllib.parse import quote
 
 from harness import __version__
 from harness.lint import ERROR, NOTE, RULES, WARNING, Finding
@@ -66,7 +69,7 @@ def sarif(found: Sequence[Finding]) -> dict[str, Any]:
             "level": one.level,
             "message": {"text": f"{clean(one.seen)}: {one.why}. {clean(one.fix)}"},
             "locations": [
-                {"physicalLocation": {"artifactLocation": {"uri": one.file}, "region": {"startLine": one.line}}}
+                {"physicalLocation": {"artifactLocation": {"uri": _uri(one.file)}, "region": {"startLine": one.line}}}
             ],
         }
         for one in found
@@ -74,3 +77,9 @@ def sarif(found: Sequence[Finding]) -> dict[str, Any]:
     driver = {"name": "ovnswap", "version": __version__, "rules": rules}
     schema = "https://json.schemastore.org/sarif-2.1.0.json"
     return {"$schema": schema, "version": "2.1.0", "runs": [{"tool": {"driver": driver}, "results": results}]}
+
+
+def _uri(file: str) -> str:
+    """Return the path as the URI reference that SARIF requires. A relative path stays relative to the repository."""
+    path = Path(file)
+    return path.as_uri() if path.is_absolute() else quote(os.fsencode(path.as_posix()))
