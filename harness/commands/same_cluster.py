@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import re
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
@@ -11,6 +10,7 @@ from pathlib import Path
 import click
 
 from harness.cluster.preflight import Check
+from harness.commands.embedded_commands import find_commands
 from harness.commands.option_values import ClusterOptions
 from harness.util.shell import word
 
@@ -18,16 +18,6 @@ _KEY = "harness.same_cluster"
 """In the ``meta`` of click's context: the :class:`Cluster` of this command."""
 TYPED = "harness.typed"
 """In the ``meta`` of click's context: the words of the command line."""
-
-_WORD = r" (?!(?:does|brings|and|or)\b)(?:'[^']*'|[\w\[/.~][^\s,;()`]*(?<![.:]))"
-"""A name or a path, as a shell takes it."""
-_COMMAND = re.compile(
-    r"(?:\bovnswap |(?<=, )|(?<=\bor ))"
-    rf"(?:(?P<asks>plan|apply|check|guide|rehearse) (?:recover|(?:remove|add|repair|readdress|restore|replace){_WORD})"
-    r"|(?P<looks>status)|(?P<runs>resume|abort|verify|lock show)\b)"
-    rf"(?: --(?:(?:gone|copy|with|database|procedure|agents-at-once){_WORD}|accept-stall|mend|from-kubernetes|back))*"
-)
-"""A command as messages name it. Of several, the later ones may lack the program's name."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -38,6 +28,12 @@ class Cluster:
     looks: Sequence[str] = ()
     apply: Sequence[str] = ()
     runs: Sequence[str] = ()
+
+    def arguments_for(self, command: str) -> Sequence[str]:
+        """Return the arguments that select this cluster for the subcommand ``command``."""
+        if command in ("resume", "abort", "verify", "lock show"):
+            return self.runs
+        return self.apply if command == "apply" else self.looks
 
 
 def real(options: ClusterOptions) -> Cluster:
@@ -61,26 +57,36 @@ def remember(cluster: Cluster) -> None:
         context.meta[_KEY] = cluster
 
 
-def completed(text: str) -> str:
-    """``text``, in which every command names the cluster. One that has further options is whole already."""
+def _current() -> Cluster:
     context = click.get_current_context(silent=True)
-    cluster: Cluster | None = context.meta.get(_KEY) if context is not None else None
-    if cluster is None or "ovnswap " not in text:
+    cluster: Cluster = context.meta.get(_KEY, Cluster()) if context is not None else Cluster()
+    return cluster
+
+
+def suggest(command: str, *arguments: str) -> str:
+    """Build the shell command that runs the subcommand ``command`` with ``arguments`` on the current cluster."""
+    return " ".join(["ovnswap", command, *map(word, (*arguments, *_current().arguments_for(command)))])
+
+
+def completed(text: str) -> str:
+    """Add the current cluster's arguments to each command in the message ``text`` that does not select a cluster.
+
+    Calling it again on the result changes nothing. Use :func:`suggest` if the arguments are known.
+    """
+    if "ovnswap " not in text:
         return text
-
-    def whole(found: re.Match[str]) -> str:
-        words = cluster.runs if found["runs"] else cluster.apply if found["asks"] == "apply" else cluster.looks
-        named = "".join(f" {word(one)}" for one in words)
-        return found[0] if text.startswith((" -", " cluster.txt", named), found.end()) else found[0] + named
-
-    return _COMMAND.sub(whole, text)
+    parts, position = list[str](), 0
+    for command in find_commands(text):
+        selection = "".join(f" {word(argument)}" for argument in _current().arguments_for(command.name))
+        if not text.startswith((selection, " cluster.txt"), command.end):
+            parts += [text[position : command.end], selection]
+            position = command.end
+    return "".join([*parts, text[position:]])
 
 
 def for_saved(plan: str) -> list[str]:
-    """The commands that rehearse the plan in the file ``plan``, and carry it out."""
-    cluster: Cluster = click.get_current_context().meta.get(_KEY, Cluster())
-    lines = (["rehearse", plan, *cluster.looks], ["apply", plan, *cluster.apply])
-    return [" ".join(["ovnswap", *map(word, words)]) for words in lines]
+    """Return the commands that rehearse and apply the plan in the file ``plan``."""
+    return [suggest("rehearse", plan), suggest("apply", plan)]
 
 
 def typed_with(*more: str) -> str:

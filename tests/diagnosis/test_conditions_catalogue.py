@@ -12,6 +12,7 @@ from support_views import healthy
 
 from harness.cluster.preflight import REFUSED, Check
 from harness.commands import same_cluster
+from harness.commands.embedded_commands import find_commands
 from harness.diagnosis import CATALOGUE, Condition, conditions, kubectl
 from harness.procedures.ways_out import diagnose
 
@@ -66,7 +67,7 @@ def test_no_part_of_a_command_is_taken_for_one_of_ovnswap(node: str) -> None:
     command = kubectl.ask(healthy(3).view(), NB, node)
     assert "--field-selector" in command
     assert same_cluster.completed(command) == command
-    assert same_cluster._COMMAND.search(command) is None
+    assert not list(find_commands(command))
 
 
 @pytest.mark.parametrize(

@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 import json
+import shlex
 import shutil
 from pathlib import Path
 
 import click
 import pytest
-from support_cli import PAGE, ovnswap
+from support_cli import LEAVER, PAGE, ovnswap
 
 from harness.commands import same_cluster
 from harness.commands.option_values import ClusterOptions
@@ -45,6 +46,7 @@ def test_each_command_gets_what_names_the_cluster(cluster: Cluster, text: str, w
     with click.Context(click.Command("status")):
         same_cluster.remember(cluster)
         assert completed(text) == whole
+        assert completed(whole) == whole
     assert completed(text) == text
 
 
@@ -60,3 +62,27 @@ def test_errors_and_labs_name_their_cluster_too() -> None:
     begin = "--begin wipe@kube-ovn-control-plane2"
     refused = ovnswap("plan", "recover", *begin.split())
     assert refused.stderr.endswith(f"-> ovnswap status {begin}\n")
+
+
+@pytest.mark.parametrize("output", [(), ("-f", "x.md"), ("-f", "x.txt"), ("-f", "x.sh"), ("-f", "my plan.json")])
+def test_plan_suggests_commands_with_exact_arguments(
+    output: tuple[str, ...], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.chdir(tmp_path)
+    Path("my cluster.txt").write_text("".join((PAGE / name).read_text() for name in ("pods.txt", "nb.txt", "sb.txt")))
+    result = ovnswap("plan", "remove", LEAVER, "my cluster.txt", *output)
+    commands = [shlex.split(line) for line in result.output.splitlines() if line.startswith("  ovnswap ")]
+    subject = ["my plan.json"] if "my plan.json" in output else ["remove", LEAVER]
+    expected = [
+        ["ovnswap", "rehearse", *subject, "my cluster.txt"],
+        ["ovnswap", "apply", *subject, "--backend", "kube", "--context", "NAME"],
+    ]
+    assert commands == expected[: 1 if "x.sh" in output else 2]
+
+
+def test_suggest_quotes_arguments() -> None:
+    with click.Context(click.Command("plan")):
+        same_cluster.remember(REAL)
+        command = same_cluster.suggest("apply", "restore", "it's; a backup")
+        assert completed(command) == command
+    assert shlex.split(command)[1:] == ["apply", "restore", "it's; a backup", "--backend", "kube", "--context", "prod"]

@@ -1,0 +1,70 @@
+"""Finds the ovnswap commands that a message mentions, and parses them into arguments.
+
+Findings and errors are created without knowing how the user selected the cluster, so their commands lack these options.
+The parser only accepts whole words. It never matches a part of an option, such as ``--back`` in ``--backend``.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+from dataclasses import dataclass
+
+_PLAN_COMMANDS = ("plan", "apply", "check", "guide", "rehearse")
+_OTHER_COMMANDS = ("status", "resume", "abort", "verify", "lock show")
+_VERBS_WITH_OPERAND = ("remove", "add", "repair", "readdress", "restore", "replace")
+_FLAGS = ("--accept-stall", "--mend", "--reconcile", "--from-kubernetes", "--back")
+_OPTIONS_WITH_VALUE = ("--gone", "--copy", "--with", "--database", "--procedure", "--agents-at-once")
+_PROSE = ("does", "brings", "and", "or")
+"""Words that follow a verb when a sentence refers to the command in general."""
+
+_START = re.compile(rf"(?:\bovnswap |(?<=, )|(?<=\bor ))({'|'.join((*_PLAN_COMMANDS, *_OTHER_COMMANDS))})(?![\w-])")
+"""The name of a command. In a list of commands, only the first has to start with ``ovnswap``."""
+_WORD = re.compile(r""" ((?:'[^']*'|"'")+|[^\s,;()`]*[^\s,;()`.:])""")
+"""The next shell word, without the punctuation of the surrounding sentence."""
+
+
+@dataclass(frozen=True, slots=True)
+class EmbeddedCommand:
+    """A command in a message. ``arguments`` keep their shell quotes, and ``end`` is the offset after the last one."""
+
+    name: str
+    arguments: tuple[str, ...]
+    end: int
+
+
+def find_commands(message: str) -> Iterator[EmbeddedCommand]:
+    """Yield each command in ``message`` that only has the options of a procedure.
+
+    A command with any other option was written in full by its author, and is skipped.
+    """
+    position = 0
+    while start := _START.search(message, position):
+        command = _parse(message, start[1], start.end())
+        position = command.end if command is not None else start.end()
+        if command is not None:
+            yield command
+
+
+def _parse(message: str, name: str, position: int) -> EmbeddedCommand | None:
+    arguments: list[str] = []
+    needs_verb, needs_operand = name in _PLAN_COMMANDS, False
+    while match := _WORD.match(message, position):
+        word = match[1]
+        if needs_verb:
+            if word not in (*_VERBS_WITH_OPERAND, "recover"):
+                return None
+            needs_verb, needs_operand = False, word in _VERBS_WITH_OPERAND
+        elif needs_operand:
+            if word in _PROSE or not re.match(r"[\w\[/.~']", word):
+                return None
+            needs_operand = False
+        elif word in (*_FLAGS, *_OPTIONS_WITH_VALUE):
+            needs_operand = word in _OPTIONS_WITH_VALUE
+        elif word.startswith("-"):
+            return None
+        else:
+            break
+        arguments.append(word)
+        position = match.end()
+    return None if needs_verb or needs_operand else EmbeddedCommand(name, tuple(arguments), position)
