@@ -21,6 +21,7 @@ from harness.gate.gate import Settings, StageRuns, Tell, on_real_servers
 from harness.gate.stages import SEEDS, Stage, Tried, fitting_shapes, in_order
 from harness.gate.subject import KUBECTL, Subject
 from harness.gate.verdict import LONGEST_STALL, GateResult, Story
+from harness.lab_api.script_recording import build_recording
 from harness.lab_api.scripts import PLAYED, Ran
 from harness.rehearsal.case import Case, PlannedFault, Position
 from harness.rehearsal.single_run import RunSummary, Verdict
@@ -183,4 +184,5 @@ class _Plays:
         case = story.shortest.case
         ran, again = self._ran[case], self._script.again(case, self._settings.stopped)
         where = (ran.blamed if case.hits else cause(self._subject, case.spec, ran, again)) or Asked(0.0, "", "")
-        return replace(story, line=where.line, file=where.file, played=ran.judged.recording)
+        recording = build_recording(ran, story.shortest, where)
+        return replace(story, line=where.line, file=where.file, played=recording)

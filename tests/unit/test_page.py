@@ -13,7 +13,7 @@ from harness.cluster.recording import Kind, Lane, Margin, Mark, Seen
 from harness.report.page import Run, Shown, Table, render
 from harness.report.page.spacetime import diagrams
 from harness.report.page.svg import Scale, clock, element
-from harness.report.page.timeline import configurations, eventful, timeline
+from harness.report.page.timeline import GUTTER, WIDTH, chart_end, configurations, timeline
 from harness.report.wording import said
 
 
@@ -106,7 +106,7 @@ def test_the_timeline_shows_leaders_with_their_terms() -> None:
 
 def test_below_zero_is_drawn_below_zero() -> None:
     svg = timeline(recording())
-    assert titles(svg, "below") == ["0:20: no majority"]
+    assert titles(svg, "below") == ["0:20: no quorum"]
     zero = float(re.search(r'y1="([\d.]+)"[^>]*class="zero"', svg)[1])  # type: ignore[index]
     top = float(re.search(r'y="([\d.]+)"[^>]*class="below"', svg)[1])  # type: ignore[index]
     assert top == zero
@@ -116,10 +116,16 @@ def test_the_client_is_shown_where_nothing_was_acknowledged() -> None:
     assert titles(timeline(recording()), "stalled") == ["0:19: nothing acknowledged for 12.0 s"]
 
 
-def test_a_quiet_end_is_not_drawn() -> None:
-    whole = recording()
-    assert eventful(whole) == 60.0
-    assert eventful(replace(whole, ended=5000.0)) == 100.0  # a minute after the last step
+def test_timeline_shows_quorum_loss_long_after_last_step() -> None:
+    late = replace(recording(), ended=5000.0, margins={Database.NB: (Margin(0, 0), Margin(4000, -1), Margin(4500, 0))})
+    assert chart_end(late) == 5000.0
+    (loss,) = Reader(timeline(late)).named("rect", "below")
+    assert float(loss["width"] or 0) == pytest.approx((WIDTH - 14 - GUTTER) / 10, abs=0.1)
+
+
+def test_timeline_marks_interval_in_which_no_server_reports_members() -> None:
+    outage = replace(recording(), margins={Database.NB: (Margin(0, 0), Margin(20, None), Margin(30, 0))})
+    assert len(Reader(timeline(outage)).named("rect", "unknown")) == 1
 
 
 def test_members_are_those_of_the_leader_of_the_highest_term() -> None:
@@ -131,7 +137,7 @@ def test_members_are_those_of_the_leader_of_the_highest_term() -> None:
 
 def test_an_unknown_margin_leaves_a_gap() -> None:
     gap = replace(recording(), margins={Database.NB: (Margin(0, 1), Margin(10, None), Margin(20, 1)), Database.SB: ()})
-    assert titles(timeline(gap), "above m1") == ["0:00: 1 more may fail", "0:20: 1 more may fail"]
+    assert titles(timeline(gap), "above m1") == ["0:00: failures tolerated: 1", "0:20: failures tolerated: 1"]
 
 
 def test_messages_go_from_server_to_server_and_cut_ones_are_broken_off() -> None:

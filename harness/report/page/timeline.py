@@ -40,7 +40,7 @@ class _Chart:
 
     def __init__(self, run: Recording) -> None:
         self._run = run
-        self._ended = eventful(run)
+        self._ended = chart_end(run)
         self._x = Scale(run.began, max(self._ended, run.began + 1), GUTTER, WIDTH - 14)
         self._y = 8.0
         self._parts: list[Markup] = []
@@ -64,7 +64,7 @@ class _Chart:
                 points = f"{at - 5:.1f},{self._y} {at + 5:.1f},{self._y} {at:.1f},{self._y + 11}"
                 flags.append(element("polygon", title, points=points, class_=kinds[mark.kind]))
         if flags:
-            self._row("faults, and what broke", *flags)
+            self._row("faults and failures", *flags)
         for database in DATABASES:
             self._database(database)
         self._y += 4
@@ -124,23 +124,23 @@ class _Chart:
         known = [margin.servers for margin in line_of if margin.servers is not None]
         if not known:
             return
-        top, bottom = max(1, *known), min(0, *known)
+        top, bottom = max(1, *known), min(0 if len(known) == len(line_of) else -1, *known)
         zero = self._y + top * UNIT + 4
         marks = [line(GUTTER, zero, WIDTH - 14, zero, "zero")]
         for value in range(bottom, top + 1):
             marks.append(text(GUTTER - 4, zero - value * UNIT + 4, str(value), "small", text_anchor="end"))
         for began, ended, left_over in _steps_of([(m.at, m.servers) for m in line_of], self._ended):
-            if left_over is None:
-                continue
-            left, height = self._x(began), abs(left_over) * UNIT
+            left, height = self._x(began), abs(left_over or 0) * UNIT
             wide = max(self._x(ended) - left, 1.5)
-            if left_over < 0:
-                marks.append(box(left, zero, wide, height, "below", f"{clock(began)}: no majority"))
+            if left_over is None:
+                marks.append(box(left, zero, wide, UNIT, "unknown", f"{clock(began)}: no server reports the members"))
+            elif left_over < 0:
+                marks.append(box(left, zero, wide, height, "below", f"{clock(began)}: no quorum"))
             else:
-                words = f"{clock(began)}: {left_over} more may fail"
+                words = f"{clock(began)}: failures tolerated: {left_over}"
                 height = max(height, 5.0)  # no server to spare is what a reader looks for
                 marks.append(box(left, zero - height - 1, wide, height + 2, f"above m{min(left_over, 2)}", words))
-        self._row("may still fail", *marks, height=(top - bottom) * UNIT + 14)
+        self._row("failures tolerated", *marks, height=(top - bottom) * UNIT + 14)
 
     def _client(self, database: Database) -> None:
         history = self._run.history
@@ -156,18 +156,13 @@ class _Chart:
             label = f"{ended - began:.0f} s"
             if wide > GLYPHS * len(label) + 4:
                 marks.append(text(left + wide / 2, self._y + 12, label, "on", text_anchor="middle"))
-        self._row("client's writes" if database is Database.NB else "seen in sb", *marks)
+        self._row("client writes" if database is Database.NB else "writes reaching sb", *marks)
 
 
-QUIET = 60.0
-"""Cluster seconds that are drawn after the last event; a sentence tells how long the run went on."""
-
-
-def eventful(run: Recording) -> float:
-    """Where the picture ends: :data:`QUIET` after the last step, fault or broken property, or at the run's end."""
+def chart_end(run: Recording) -> float:
+    """Return the time at which the chart ends. The whole run is drawn, because a failure can occur at any time."""
     steps = [step.ended if step.ended is not None else step.started for step in run.steps]
-    marks = [mark.at for mark in run.marks if mark.kind is not Kind.RAFT]
-    return min(run.ended, max([run.began, *steps, *marks]) + QUIET)
+    return max([run.ended, *steps, *(mark.at for mark in run.marks)])
 
 
 def spans(seen: Iterable[Seen], ended: float) -> Iterator[tuple[float, float, Seen]]:

@@ -1,0 +1,68 @@
+"""The gate's reports agree with its verdict and show the failure."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from xml.etree import ElementTree
+
+import pytest
+from support_page import Reader
+from test_gate import ONE, upstream
+
+from harness.cluster.recording import Kind
+from harness.commands.plays import of_procedure
+from harness.gate.cluster_matrix import PROFILES
+from harness.gate.verdict import GateResult
+from harness.report.gate_junit import junit
+from harness.report.gate_page import gate_page
+from harness.report.lint import sarif
+from harness.report.page import render
+
+
+@pytest.fixture(scope="module")
+def failed() -> GateResult:
+    """Return the result for a page that loses quorum without any fault."""
+    return of_procedure(upstream(), replace(ONE, profiles=(replace(PROFILES[0], kube_ovn="v1.15.9"),)))
+
+
+def test_recording_of_page_has_its_commands_verdict_and_quorum_loss(failed: GateResult) -> None:
+    story = failed.stories[0]
+    assert story.played is not None
+    assert (story.played.verdict, story.played.reasons) == (story.verdict.value, story.shortest.reasons)
+    assert sum("kick" in step.commands[0] for step in story.played.steps) == 2
+    assert [step.outcome for step in story.played.steps].count("harmful") == 1
+    assert any(mark.kind is Kind.BAD for mark in story.played.marks)
+
+
+def test_html_report_draws_steps_and_failure(failed: GateResult) -> None:
+    html = Reader(render(gate_page([failed])))
+    assert not html.named("span", "good")
+    assert html.named("rect", "harmful")
+    assert html.named("polygon", "bad")
+    assert all(float(box["width"] or 0) > 2 for box in html.named("rect", "stalled"))
+    assert html.named("rect", "stalled")
+
+
+def test_junit_has_only_attributes_that_jenkins_accepts(failed: GateResult) -> None:
+    suites = ElementTree.fromstring(junit([failed], {"controller.py": "it lost quorum"}))
+    assert len(suites) == 2
+    for suite in suites:
+        assert {"name", "tests", "failures", "errors"} <= suite.attrib.keys()
+        assert suite.attrib.keys() <= {"name", "tests", "failures", "errors", "skipped", "time", "file"}
+        assert all(case.attrib.keys() <= {"name", "classname", "time"} for case in suite)
+    assert f"change.md:{failed.stories[0].line}:" in "".join(suites[0].itertext())
+
+
+@pytest.mark.parametrize(
+    ("path", "uri"),
+    [
+        ("runbooks/swap.md", "runbooks/swap.md"),
+        ("my runbooks/#1 100%.md", "my%20runbooks/%231%20100%25.md"),
+        ("更换.md", "%E6%9B%B4%E6%8D%A2.md"),
+        ("a:b.md", "a%3Ab.md"),
+        ("/srv/a b.md", "file:///srv/a%20b.md"),
+    ],
+)
+def test_sarif_location_is_uri_reference(failed: GateResult, path: str, uri: str) -> None:
+    (result,) = sarif([replace(failed.findings[0], file=path)])["runs"][0]["results"]
+    assert result["locations"][0]["physicalLocation"]["artifactLocation"]["uri"] == uri
