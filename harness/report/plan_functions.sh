@@ -507,14 +507,24 @@ wait_not_ready() {
   pod=$(pod_on "$1") && [ -n "$pod" ] && k delete pod "$pod"
 }
 
+# quoted_directory: print the database directory as one shell word, for a
+# command that the operator pastes on a node
+quoted_directory() (
+  [ -n "$directory" ] || fail 'the database directory is unknown'
+  [ "$(printf '%s\n' "$directory" | wc -l)" -eq 1 ] ||
+    fail 'the database directory contains a line break'
+  printf '%s\n' "$directory" |
+    sed "\\|[^A-Za-z0-9_./-]|{ s/'/'\\\\''/g; s/.*/'&'/; }"
+)
 # clear_files NODE IP: by somebody who can log in there
 clear_files() (
   for db in nb sb; do
     server=$(listed "$db" "$2") || fail "$server"
     [ -z "$server" ] || fail "$2 is still a member of $db"
   done
+  quoted=$(quoted_directory) || exit
   person "On $1, type:  if [ \"\$(ip addr show to $2)\" ]; \
-then cd $directory && \
+then cd $quoted && \
 for f in ovnnb_db.db ovnnb_db.hdr ovnsb_db.db ovnsb_db.hdr; \
 do [ ! -e \$f ] || mv \$f \$f.aside-\$(date +%s); done; \
 else echo wrong node; fi"
@@ -546,8 +556,9 @@ do [ ! -e \$f ] || mv \$f \$f.aside-\$(date +%s); done"
   pod=$(still_ready "$2") || fail "$pod"
   [ -n "$pod" ] &&
     k exec "$pod" -c ovn-central -- sh -c "cd /etc/ovn && $move" && exit 0
+  quoted=$(quoted_directory) || exit
   person "On $2, type:  if [ \"\$(ip addr show to $3)\" ]; \
-then cd $directory && $move; else echo wrong node; fi"
+then cd $quoted && $move; else echo wrong node; fi"
 )
 
 # Who connects to ovn-central: pods on live nodes that are not Ready, or that
