@@ -8,7 +8,7 @@ from collections.abc import Iterable, Mapping
 from datetime import datetime
 from typing import Any
 
-from harness.cluster import Node, Pod, RolloutStatus, Workload, managers
+from harness.cluster import Node, Pod, RolloutStatus, Workload, managers, saved_fields
 from harness.cluster.rollout_order import BRAKE
 
 Object = Mapping[str, Any]
@@ -121,6 +121,7 @@ def workload(kind: str, item: Object, container: str) -> Workload:
         max_unavailable=unavailable if surge or unavailable else 1,
         managed_by=managers.manager(item["metadata"]),
         placing={key: spec["template"]["spec"][key] for key in _PLACING if key in spec["template"]["spec"]},
+        saved=saved_fields.read(item["metadata"]),
     )
 
 

@@ -266,6 +266,7 @@ class Workload:
     ``placing`` is what its pods ask of a node: nodeSelector, affinity and tolerations, as far as its object is known.
     ``unsupported`` is (what it shows that the procedures are not made for, why, what to do), () as a rule; a fourth
     entry is the finding's id, if it is not unsupported-mode.
+    ``saved`` holds the previous values of fields that a run has overridden (:mod:`harness.cluster.saved_fields`).
     """
 
     kind: str
@@ -286,6 +287,7 @@ class Workload:
     managed_by: str = ""
     placing: Mapping[str, Any] = field(default_factory=dict)
     unsupported: tuple[str, ...] = ()
+    saved: Mapping[str, int] = field(default_factory=dict)
 
     @property
     def ref(self) -> str:

@@ -283,7 +283,8 @@ collect() { # prints the file
     persistentVolumeClaim strategy updateStrategy rollingUpdate maxSurge maxUnavailable nodeSelector affinity nodeAffinity
     requiredDuringSchedulingIgnoredDuringExecution nodeSelectorTerms matchExpressions key operator values
     volumeMounts mountPath volumes hostPath path observedGeneration updatedReplicas readyReplicas availableReplicas
-    desiredNumberScheduled currentNumberScheduled updatedNumberScheduled numberReady numberAvailable" \
+    desiredNumberScheduled currentNumberScheduled updatedNumberScheduled numberReady numberAvailable
+    ovnswap/previous-min-ready-seconds ovnswap/previous-replicas" \
     -n "$namespace" "$kinds")
   printf '%s\n' "$workloads"
 

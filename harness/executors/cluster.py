@@ -20,6 +20,7 @@ from harness.cluster import (
     Workload,
     kube_objects,
     managers,
+    saved_fields,
 )
 from harness.cluster.addresses import split_list
 from harness.cluster.deployed import Installation
@@ -69,13 +70,17 @@ class Changer:
         Raises :class:`StepFailed` if somebody else has changed it, or the API server refuses; :class:`Inconclusive` if
         it is not known whether the patch was carried out.
         """
+        self.patch_workload(kind, name, lambda item: None if (fields := spec(item)) is None else {"spec": fields})
+
+    def patch_workload(self, kind: str, name: str, build_patch: Callable[[Object], Object | None]) -> None:
+        """Patch a workload like :meth:`workload`, with a patch that can also contain metadata."""
         noun, sent = f"{kind.lower()}/{name}", False
         deadline = self._deadline()
         while True:
             item = self._door.objects.find(kind, self._namespace, name)
             if item is None:
                 raise StepFailed(f'{kind.lower()}s.apps "{name}" not found in {self._namespace}')
-            wanted = spec(item)
+            wanted = build_patch(item)
             if wanted is None:
                 if sent:  # its answer was lost
                     self._adopt(kind, item)
@@ -83,7 +88,8 @@ class Changer:
             self._check(kind, item, noun)
             # Sending it again after a lost answer does no harm: if the first one arrived, the resourceVersion has
             # changed.
-            patch = {"metadata": {"resourceVersion": item["metadata"]["resourceVersion"]}, "spec": wanted}
+            metadata = {**wanted.get("metadata", {}), "resourceVersion": item["metadata"]["resourceVersion"]}
+            patch = {**wanted, "metadata": metadata}
             changed = self._patch(noun, deadline, kind, self._namespace, name, patch)
             sent = True
             if changed is not None:
@@ -378,11 +384,24 @@ class ClusterExecutor(Door, ABC):
         self._changes.pod(pod, {"metadata": {"annotations": {key: value}}})
 
     def scale(self, workload: str, replicas: int) -> None:
-        self._set(workload, replicas=replicas)
+        if workload == MONITOR:  # A repair stops it temporarily. The replicas of ovn-central follow from its members.
+            self._set_restorable(workload, saved_fields.REPLICAS, replicas)
+        else:
+            self._set(workload, replicas=replicas)
 
     def patch_rollout(self, workload: str, *, min_ready_seconds: int | None = None) -> None:
         if min_ready_seconds is not None:
-            self._set(workload, minReadySeconds=min_ready_seconds)
+            self._set_restorable(workload, saved_fields.MIN_READY_SECONDS, min_ready_seconds)
+
+    def _set_restorable(self, workload: str, field: str, value: int) -> None:
+        """Set a field of a Deployment, and save or discard its previous value in the same patch."""
+
+        def build_patch(item: Object) -> Object | None:
+            current = item["spec"].get(field) or 0
+            patch = saved_fields.build_patch(field, value, current, saved_fields.read(item["metadata"]))
+            return None if current == value and "metadata" not in patch else patch
+
+        self._changes.patch_workload("Deployment", workload, build_patch)
 
     def pause(self, workload: str) -> None:
         self._changes.hold(workload)

@@ -10,6 +10,7 @@ from harness.cluster.forecast import Standing
 from harness.cluster.health import majority
 from harness.cluster.raft_status import TAKEN_ON
 from harness.cluster.rollout_order import BRAKE
+from harness.cluster.saved_fields import original_min_ready_seconds
 from harness.invariants.base import EndState, Grade, Property
 from harness.invariants.ghost_state import ServerHistory
 from harness.invariants.mutations import Act, Ending
@@ -575,7 +576,7 @@ class RolloutRestored(Property):
             before = end.before.workload(workload.name) if end.before is not None else None
             if workload.paused and (before is None or not before.paused or before.min_ready_seconds == BRAKE):
                 found.append(f"{workload.ref} is left paused")
-            if before is None or (workload.min_ready_seconds == 0 and before.min_ready_seconds == BRAKE):
+            if before is None or workload.min_ready_seconds == original_min_ready_seconds(before):
                 continue
             if workload.min_ready_seconds != before.min_ready_seconds:
                 was = f"{before.min_ready_seconds} before"

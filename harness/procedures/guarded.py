@@ -15,6 +15,7 @@ from harness.cluster import CENTRAL, DATABASES, ClusterView, Fact, Node, Pod, he
 from harness.cluster.addresses import split_list
 from harness.cluster.health import margin
 from harness.cluster.preflight import Check
+from harness.cluster.saved_fields import is_min_ready_overridden
 from harness.diagnosis import lists, plan_checks
 from harness.diagnosis.base import Files
 from harness.errors import BadInput, NothingToDo
@@ -298,7 +299,7 @@ def _unfinished(view: ClusterView) -> bool:
     if any(check.verdict == preflight.REFUSED for check in plan_checks.halfway(view, ())):
         return False
     workload = lookup.central(view)
-    return workload.paused or workload.replicas != len(lookup.node_ips(view)) or workload.min_ready_seconds == BRAKE
+    return workload.paused or workload.replicas != len(lookup.node_ips(view)) or is_min_ready_overridden(workload)
 
 
 def _alive(view: ClusterView, node: Node) -> bool:

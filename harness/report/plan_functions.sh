@@ -310,6 +310,28 @@ central() { k get deployment ovn-central -o "jsonpath=$1"; }
 ips() {
   central '{.spec.template.spec.containers[*].env[?(@.name=="NODE_IPS")].value}'
 }
+# override_min_ready: set minReadySeconds to 30, and save another value in an
+# annotation, from which restore_min_ready or ovnswap resume restores it
+override_min_ready() (
+  now=$(central '{.spec.minReadySeconds}') || fail 'failed to read ovn-central'
+  case $now in
+    30) ;;
+    '' | 0) patch_min_ready 30 null ;;
+    *) patch_min_ready 30 "\"$now\"" ;;
+  esac
+)
+restore_min_ready() (
+  path="{.metadata.annotations['ovnswap/previous-min-ready-seconds']}"
+  now=$(central '{.spec.minReadySeconds}') && saved=$(central "$path") ||
+    fail 'failed to read ovn-central'
+  printf '%s\n' "$saved" | grep -Eqx '[0-9]+' || saved=0
+  [ "$now" != 30 ] || [ "$saved" = 30 ] || patch_min_ready "$saved" null
+)
+patch_min_ready() (
+  meta="{\"annotations\":{\"ovnswap/previous-min-ready-seconds\":$2}}"
+  k patch deployment ovn-central \
+    -p "{\"metadata\":$meta,\"spec\":{\"minReadySeconds\":$1}}"
+)
 hold() { until_so 60 'the pause, or the next pod goes' unheld; }
 unheld() {
   [ "$(central '{.spec.paused}')" = true ] ||

@@ -358,7 +358,10 @@ class RolloutStatus(Step):
             status = executor.rollout_status(self.kind, self.workload)
             return status.message if status.done else None
 
-        return Reply(0, executor.wait(finished, self.deadline, f"the rollout of {self.workload}"))
+        # A Ready pod counts as available only after minReadySeconds, which can be longer than the deadline.
+        workload = view.workload(self.workload)
+        timeout = self.deadline + (workload.min_ready_seconds if workload is not None else 0)
+        return Reply(0, executor.wait(finished, timeout, f"the rollout of {self.workload}"))
 
     def impact(self, forecast: Forecast) -> Impact:
         return Impact(forecast.worst_restart() if self.restarts_members else forecast, forecast)

@@ -6,12 +6,24 @@ the pause come late) and the ReplicaSet's own ranking (the leaver's pod goes las
 
 from __future__ import annotations
 
+import json
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from enum import Enum
 from typing import ClassVar
 
-from harness.cluster import CENTRAL, DATABASES, ClusterView, Fact, Pod, Workload, health, managers, rollout_order
+from harness.cluster import (
+    CENTRAL,
+    DATABASES,
+    ClusterView,
+    Fact,
+    Pod,
+    Workload,
+    health,
+    managers,
+    rollout_order,
+    saved_fields,
+)
 from harness.cluster.addresses import join_list, split_list
 from harness.cluster.forecast import Forecast, Impact
 from harness.cluster.placement import is_reserved
@@ -27,16 +39,41 @@ from harness.util.shell import word
 
 @dataclass(frozen=True)
 class SetMinReadySeconds(Step):
-    """Patch ``minReadySeconds``: changes no pod, slows the next deletion down."""
+    """Set ``minReadySeconds``, which delays the rollout's next pod deletion and restarts no pod.
+
+    With ``seconds`` 0, the step restores the value from before the run (:mod:`harness.cluster.saved_fields`).
+    """
 
     workload: str
     seconds: int
-    heading = "minReadySeconds {0.seconds}"
-    line = "kubectl patch deployment -n {1.namespace} {0.workload} -p "
-    line += """'{{"spec":{{"minReadySeconds":{0.seconds}}}}}'"""
-    done = "minReadySeconds of {0.workload} is {0.seconds}"
-    ends_itself = True
     changed = "BRAKES"
+
+    @property
+    def title(self) -> str:
+        return f"minReadySeconds {self.seconds or '0 or previous value'}"
+
+    def _target(self, view: ClusterView) -> int:
+        workload = view.workload(self.workload)
+        return self.seconds or (saved_fields.original_min_ready_seconds(workload) if workload is not None else 0)
+
+    def commands(self, view: ClusterView) -> tuple[str, ...]:
+        workload, target = view.workload(self.workload), self._target(view)
+        current, saved = (workload.min_ready_seconds, dict(workload.saved)) if workload is not None else (0, {})
+        if target and not self.seconds:  # The view may predate the step that writes the annotation.
+            saved[saved_fields.MIN_READY_SECONDS] = target
+        patch = json.dumps(
+            saved_fields.build_patch(saved_fields.MIN_READY_SECONDS, target, current, saved), separators=(",", ":")
+        )
+        return (f"kubectl patch deployment -n {word(view.namespace)} {word(self.workload)} -p {word(patch)}",)
+
+    def called(self, now: ClusterView, *, first: bool) -> str:
+        """Return a call that reads the previous value at run time, because the plan's input may not contain it."""
+        if self.workload != CENTRAL or self.seconds not in (0, rollout_order.BRAKE):
+            return self.commands(now)[0]
+        return "override_min_ready" if self.seconds else "restore_min_ready"
+
+    def done_when(self, view: ClusterView) -> str:
+        return f"minReadySeconds of {self.workload} is {self._target(view)}"
 
     def touches(self) -> Touched:
         """The brake begins a rollout that is watched: what it needs comes before it."""
@@ -49,10 +86,10 @@ class SetMinReadySeconds(Step):
 
     def satisfied(self, view: ClusterView) -> bool:
         workload = view.workload(self.workload)
-        return workload is not None and workload.min_ready_seconds == self.seconds
+        return workload is not None and workload.min_ready_seconds == self._target(view)
 
     def act(self, executor: Executor, view: ClusterView) -> None:
-        executor.patch_rollout(self.workload, min_ready_seconds=self.seconds)
+        executor.patch_rollout(self.workload, min_ready_seconds=self._target(view))
 
 
 @dataclass(frozen=True)
