@@ -170,24 +170,41 @@ class RunControl:
             title = clean(self.plan.steps[number - 1].title)
             place = "the cluster may be left here" if resting else "do not stop here"
             question = f"step {number} of {len(self.plan.steps)}: {title} ({place}): go on?"
-            if not click.confirm(question, default=True, err=True):
+            if not _confirm(question):
                 self.ask("you said no")
         return self.reason if resting else ""
 
 
-def gently(control: RunControl) -> AbstractContextManager[None]:
-    """The first of :data:`GENTLE` stops at the next safe point. The same one again, or Ctrl-C, stops at once: a session
-    that ends may send SIGTERM and SIGHUP together (systemd.kill(5), SendSIGHUP)."""
-    heard = set[int]()
+def _confirm(question: str) -> bool:
+    """Ask whether to continue. A closed terminal counts as "no", so that the run still reaches a safe point."""
+    try:
+        return click.confirm(question, default=True, err=True)
+    except OSError:
+        return False
+    except click.Abort as abort:  # click raises this for both Ctrl-C and the end of input.
+        if isinstance(abort.__context__, EOFError):
+            return False
+        raise
 
-    def hear(number: int, _frame: FrameType | None) -> None:
-        if number in heard or (control.reason and number == signal.SIGINT):
+
+def gently(control: RunControl) -> AbstractContextManager[None]:
+    """Handle the signals in :data:`GENTLE` by stopping the run at its next safe point.
+
+    A second SIGTERM, or Ctrl-C while the run is already stopping, stops it immediately. SIGHUP never does, because a
+    closed terminal can deliver it twice: once from the shell, and once from the kernel when the shell exits. A session
+    that ends can also send SIGTERM and SIGHUP together (SendSIGHUP in systemd.kill(5)).
+    """
+    received = set[int]()
+
+    def handle(number: int, _frame: FrameType | None) -> None:
+        can_force = number != signal.SIGHUP
+        if can_force and (number in received or (control.reason and number == signal.SIGINT)):
             raise KeyboardInterrupt
-        heard.add(number)
+        received.add(number)
         if not control.reason:
             reason = GENTLE[signal.Signals(number)]
-            control.ask(f"{reason}; once more ends it at once")
+            control.ask(f"{reason}; once more ends it at once" if can_force else reason)
             control.reason = reason
 
     control.gentle = True
-    return handled(hear, tuple(GENTLE))
+    return handled(handle, tuple(GENTLE))

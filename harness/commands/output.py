@@ -181,12 +181,18 @@ def data_console() -> Console:
 
 
 def progress_console() -> Console:
-    """For progress on stderr. A closed pipe is ignored, because it is no reason to stop a run half-way."""
+    """Return the console for progress on stderr. A closed pipe or terminal must not interrupt a run."""
     from rich.console import Console
 
     class Patient(Console):
         def on_broken_pipe(self) -> None:
             self.quiet = True
+
+        def __exit__(self, exc_type: object, exc_value: object, traceback: object) -> None:
+            try:
+                super().__exit__(exc_type, exc_value, traceback)  # This writes the buffered output.
+            except OSError:
+                self.quiet = True
 
     return Patient(stderr=True, markup=False, highlight=False, emoji=False)
 
