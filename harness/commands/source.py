@@ -57,6 +57,8 @@ class ClusterSource:
         options = ClusterOptions.of(context.params)
         origins = {name: context.get_parameter_source(name) for name in context.params}
         typed = {name for name, origin in origins.items() if origin is ParameterSource.COMMANDLINE}
+        if not options.files:
+            typed.discard("files")  # Before 8.3, click reports the command line as the source of an empty argument.
         typed |= {"froms"} if "files" in typed else set()
         is_lab = any(origins.get(name) in _CHOSEN for name in LAB_OPTIONS)
         files = tuple(path for one in (*options.froms, *options.files) for path in _files_in(one))

@@ -1,0 +1,19 @@
+"""Tests for the choice of a command's cluster from its options."""
+
+from __future__ import annotations
+
+import click
+import pytest
+from click.core import ParameterSource
+
+from harness.commands.source import ClusterSource
+from harness.commands.status import status
+
+
+@pytest.mark.parametrize("backend", ["sim", "kube"])
+def test_empty_files_argument_does_not_conflict_with_backend(backend: str) -> None:
+    """Click 8.2 reports the command line as the source of [FILE]... even if no file is given."""
+    context: click.Context = status.make_context("status", ["--backend", backend])
+    context.set_parameter_source("files", ParameterSource.COMMANDLINE)
+    source = ClusterSource.of(context)
+    assert (source.backend, source.files) == (backend, ())
