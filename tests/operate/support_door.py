@@ -162,7 +162,7 @@ class LabJob:
             pod = api.objects.get(resources.PODS, place.namespace, place.pod)
             shell = api.containers.inside(pod, place.container)
         except (Refusal, NotRunning) as refusal:
-            self._result = ExecResult(Verdict.NOT_STARTED, None, b"", b"", str(refusal))
+            self._result = ExecResult(Verdict.NOT_STARTED, None, b"", b"", str(refusal), container_stopped=True)
             return
         takes = api.takes.get(pod["spec"]["nodeName"], 0.0)
         over = api.lab.now() + min(takes, timeout)

@@ -7,14 +7,12 @@ import base64
 import gzip
 import hashlib
 import json
-import os
 import re
 import socket
 from contextlib import nullcontext
 from dataclasses import replace
 from datetime import datetime
 from functools import partial
-from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
@@ -167,33 +165,6 @@ def test_after_a_read_in_vain_nobody_waits_again_until_the_server_has_answered(a
     assert waited == [3, 0, 0, 3]
 
 
-@pytest.mark.parametrize("content", ["key", b"key"])
-def test_a_key_can_be_read_from_memory(content):
-    path = Path(kube_api._in_memory(content))
-    assert path.read_bytes() == b"key"
-    os.close(int(path.name))
-
-
-def test_without_a_kubeconfig_the_places_are_named_where_it_was_sought(monkeypatch):
-    def missing(*_, **_options):
-        raise kube_api.ConfigException("none")
-
-    monkeypatch.setattr(kube_api, "_CONFIG", SimpleNamespace(list_kube_config_contexts=missing))
-    with pytest.raises(BadInput, match=r"no kubeconfig at KUBECONFIG or ~/\.kube/config"):
-        kube_api.connect(None, "lab")
-    kube_api._CONFIG.load_incluster_config = missing
-    with pytest.raises(BadInput, match="this is no pod of a cluster"):
-        kube_api.connect(None, kube_api.IN_CLUSTER)
-
-
-def test_a_kubeconfig_is_only_read_and_no_request_is_sent_twice(monkeypatch):
-    loaded = {}
-    config = SimpleNamespace(list_kube_config_contexts=lambda _: ([{"name": "lab"}], None))
-    config.load_kube_config = lambda *_, **options: loaded.update(options)
-    monkeypatch.setattr(kube_api, "_CONFIG", config)
-    assert (kube_api.connect(None, "lab").settings.retries, loaded["persist_config"]) == (False, False)
-
-
 @pytest.mark.parametrize(("readable", "words"), [((), "forbidden"), (("kube-ovn",), "there is no deployment")])
 def test_a_role_that_sees_no_namespace_is_not_told_that_there_is_no_kube_ovn(readable, words):
     def read(_api, _method, namespace=None, **_options):
@@ -241,37 +212,19 @@ def test_how_a_command_has_ended(out, status, verdict, error):
 
 def test_a_connection_that_breaks_is_told_in_its_own_words():
     assert pod_exec.ended(b"", b"", b"", "reset by peer").error == "reset by peer"
-    assert pod_exec._refused(ApiException(None, "no route -+-+- b'x'")).error == "exec: no route -+-+- b'x'"
-
-
-@pytest.mark.parametrize(
-    ("reason", "verdict", "error"),
-    [
-        ("""Handshake status 400 -+-+- {} -+-+- b'{"message":"\\"x\\" is new"}\\n'""", "not-started", '"x" is new'),
-        ("Handshake status 499 -+-+- {} -+-+- b'gone\\n'", "not-started", "gone (HTTP 499)"),
-        ("Handshake status 500 -+-+- {} -+-+- b''", "broken", ""),
-        ("Handshake status 500 -+-+- {} -+-+- b'{}'", "broken", ""),
-        ("Handshake status 399", "broken", ""),
-        ("Connection refused", "not-started", ""),
-        ("Name or service not known", "not-started", ""),
-        ("x" * 400, "broken", "x" * 300),
-    ],
-)  # fmt: skip
-def test_only_a_clear_refusal_proves_that_a_command_was_not_started(reason, verdict, error):
-    result = pod_exec._refused(ApiException(0, reason))
-    assert (result.verdict.value, result.error) == (verdict, f"exec: {error or reason}")
 
 
 @pytest.mark.parametrize("stdin", [b"", b"x" * (pod_exec.PART + 1)], ids=["no input", "input in two parts"])
-def test_a_command_gets_all_its_input_and_no_terminal_and_its_connection_is_closed(monkeypatch, stdin):
-    asked, written, closed = {}, [], []
-    link = SimpleNamespace(is_open=lambda: True, update=lambda timeout: None, write_stdin=written.append)
-    link.close, link._channels = lambda **_: closed.append(True), {1: b"out", 3: b'{"status": "Success"}'}
-    monkeypatch.setattr(pod_exec, "stream", lambda _how, *where, **options: asked.update(options, at=where) or link)
-    assert pod_exec.run(SimpleNamespace(client=object), PLACE, ["cat"], 60.0, stdin).text == "out"
-    assert (b"".join(written), len(closed)) == (stdin, 1)
-    streams = {"stdin": bool(stdin), "stdout": True, "stderr": True, "tty": False, "binary": True}
-    assert asked == {"at": ("pod", "ns"), "container": "box", "command": ["cat"], "_preload_content": False, **streams}
+def test_exec_sends_all_input_requests_no_terminal_and_closes_connection(stdin):
+    paths, written, closed = [], [], []
+    messages = [(pod_exec.ABNF.OPCODE_BINARY, data) for data in (b"\x01out", b'\x03{"status": "Success"}')]
+    link = SimpleNamespace(send_binary=written.append, recv_data=lambda **_: messages.pop(0), settimeout=lambda _: None)
+    link.send_close, link.shutdown = lambda: None, lambda: closed.append(True)
+    transport = SimpleNamespace(open_websocket=lambda path, *_: paths.append(path) or link)
+    assert pod_exec.run(SimpleNamespace(transport=transport), PLACE, ["cat"], 60.0, stdin).text == "out"
+    assert (b"".join(part.removeprefix(b"\x00") for part in written), len(closed)) == (stdin, 1)
+    streams = "stdin=true&" * bool(stdin) + "stdout=true&stderr=true"
+    assert paths == [f"/api/v1/namespaces/ns/pods/pod/exec?container=box&command=cat&{streams}"]
 
 
 @pytest.mark.parametrize(

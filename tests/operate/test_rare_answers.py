@@ -10,7 +10,6 @@ from dataclasses import replace
 from types import SimpleNamespace
 
 import pytest
-from kubernetes.client.exceptions import ApiException
 from support_door import lab, real  # noqa: F401
 
 from harness.cluster import CENTRAL, Database, NodeFiles, run_record
@@ -269,24 +268,25 @@ def test_a_pod_for_files_runs_as_root_and_says_why_it_does_not_start(real) -> No
 
 
 @pytest.mark.parametrize(("breaks", "verdict", "ends"), [(True, "broken", 0.5), (False, "timeout", 3.0)])
-def test_a_command_is_followed_until_its_connection_breaks_or_its_time_is_over(monkeypatch, breaks, verdict, ends):
+def test_exec_reads_until_connection_breaks_or_deadline_passes(monkeypatch, breaks, verdict, ends):
+    """The sender never pauses, so the deadline must be checked between messages."""
     clock, job, joined = [0.0], pod_exec.Job.__new__(pod_exec.Job), []
 
-    def update(timeout: float) -> None:
-        clock[0] += min(timeout, 0.5)
+    def receive(**_options: bool) -> tuple[int, bytes]:
+        clock[0] += 0.5
         if breaks:
             raise ConnectionResetError
+        return pod_exec.ABNF.OPCODE_BINARY, b"\x01output"
 
     monkeypatch.setattr(pod_exec, "time", SimpleNamespace(monotonic=lambda: clock[0]))
     job._deadline = job._timeout = 3.0
-    job._result = job._follow(SimpleNamespace(is_open=lambda: True, update=update, _channels={}))
+    job._result = job._follow(SimpleNamespace(settimeout=lambda _seconds: None, recv_data=receive))
     job._thread = SimpleNamespace(join=joined.append)
     assert (job.result().verdict.value, clock[0], joined) == (verdict, ends, [3.5 - ends])
 
 
 def test_failures_of_an_exec_without_the_usual_words() -> None:
     assert "500" in pod_exec.ended(b"", b"", b'{"status": "Failure", "code": 500}').error
-    assert pod_exec._refused(ApiException(403, "Forbidden")).verdict is pod_exec.Verdict.NOT_STARTED
 
 
 def test_a_deployment_that_was_made_anew_is_not_taken_for_an_old_list() -> None:

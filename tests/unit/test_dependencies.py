@@ -11,7 +11,7 @@ from pathlib import Path
 ROOT = Path(__file__).parents[2]
 PROJECT = tomllib.loads((ROOT / "pyproject.toml").read_text(encoding="utf-8"))["project"]
 
-OTHER_NAMES = {"pyyaml": "yaml"}
+OTHER_NAMES = {"pyyaml": "yaml", "websocket-client": "websocket"}
 
 
 def modules(requirements: Iterable[str]) -> set[str]:

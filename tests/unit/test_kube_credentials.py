@@ -16,7 +16,7 @@ import trustme
 from support_api_server import UID, ApiServer, Socket, api_server, fill
 from support_cli import process
 
-from harness.executors.kube import api
+from harness.executors.kube import tls
 
 pytestmark = pytest.mark.skipif(
     sys.platform != "linux", reason="elsewhere, it is in a temporary file for the time of a run"
@@ -87,6 +87,6 @@ def test_a_killed_run_leaves_no_key_behind(by_plugin: bool, tmp_path: Path) -> N
 def test_a_python_for_an_old_glibc_keeps_keys_in_memory_too(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     monkeypatch.delattr(os, "memfd_create")
     monkeypatch.setenv("TMPDIR", str(tmp_path))
-    path = Path(api._in_memory("a key"))
-    assert path.read_text(encoding="utf-8") == "a key"
-    assert path.stat().st_nlink == 0, "no directory names the file"
+    with tls.private_file(b"a key") as name:
+        assert Path(name).read_bytes() == b"a key"
+        assert Path(name).stat().st_nlink == 0, "no directory names the file"

@@ -7,6 +7,7 @@ import gzip
 import hashlib
 import json
 import os
+import socket as sockets
 import subprocess
 from collections.abc import Iterator
 from dataclasses import replace
@@ -110,7 +111,8 @@ def test_a_server_that_does_not_even_answer_the_handshake_times_out(server: ApiS
 
 
 @pytest.mark.parametrize(
-    ("code", "verdict"), [(403, Verdict.NOT_STARTED), (404, Verdict.NOT_STARTED), (500, Verdict.BROKEN)]
+    ("code", "verdict"),
+    [(400, Verdict.NOT_STARTED), (403, Verdict.NOT_STARTED), (499, Verdict.NOT_STARTED), (500, Verdict.BROKEN)],
 )
 def test_a_refused_handshake_proves_that_nothing_ran_only_if_it_is_a_refusal(
     server: ApiServer, api: Api, code: int, verdict: Verdict
@@ -121,12 +123,46 @@ def test_a_refused_handshake_proves_that_nothing_ran_only_if_it_is_a_refusal(
     assert "pods/exec is forbidden" in result.error
 
 
-@pytest.mark.parametrize("body", ['container not found ("c")', "b'container not found (\"c\")\\n'"])
-def test_a_refused_handshake_is_told_without_its_headers(body: str) -> None:
-    reason = "Handshake status 500 Internal Server Error -+-+- {'date': 'Sat, 28 Nov 2026 16:25:08 GMT'} -+-+- " + body
-    refused = pod_exec._refused(pod_exec.ApiException(status=0, reason=reason))
-    assert refused.error == 'exec: container not found ("c") (HTTP 500)'
-    assert refused.unknown
+@pytest.mark.parametrize(
+    ("code", "message", "query_failed"),
+    [
+        (403, "admission webhook denied the request", True),
+        (400, "Upgrade request required", True),
+        (404, "404 page not found", True),
+        (302, "moved", True),
+        (500, "error dialing backend: No agent available", True),
+        (500, 'container not found ("ovn-central")', False),
+        (404, 'pods "ovn-central-1" not found', False),
+    ],
+)
+def test_rejected_handshake_is_failed_query_unless_container_has_stopped(
+    server: ApiServer, api: Api, code: int, message: str, query_failed: bool
+) -> None:
+    server.answers["GET", PATH] = status(code, message)
+    result = pod_exec.run(api, PLACE, ["x"], 5)
+    assert result.query_failed is query_failed
+    assert code == 302 or result.error == f"exec: {message} (HTTP {code})"
+
+
+@pytest.mark.parametrize(("code", "query_failed"), [(0, False), (1, False), (142, False), (127, True)])
+def test_exit_code_is_evidence_unless_program_is_missing(
+    server: ApiServer, api: Api, code: int, query_failed: bool
+) -> None:
+    server.exec = lambda socket, _words: socket.end(code)
+    assert pod_exec.run(api, PLACE, ["x"], 5).query_failed is query_failed
+
+
+def test_exec_is_not_started_if_connection_is_refused(tmp_path: Path) -> None:
+    with sockets.socket() as reserved:
+        reserved.bind(("127.0.0.1", 0))  # Nothing listens on this port, and no other process can take it.
+        url = f"http://127.0.0.1:{reserved.getsockname()[1]}"
+        result = pod_exec.run(Api(connect(kubeconfig(tmp_path / "config", url), "lab")), PLACE, ["x"], 5)
+    assert (result.verdict, result.query_failed) == (Verdict.NOT_STARTED, True)
+
+
+def test_exec_is_not_sent_after_its_deadline(server: ApiServer, api: Api) -> None:
+    assert pod_exec.run(api, PLACE, ["x"], 0).verdict is Verdict.TIMEOUT
+    assert server.requests == []
 
 
 def test_requests_go_on_while_a_command_runs(server: ApiServer, api: Api) -> None:

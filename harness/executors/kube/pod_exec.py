@@ -1,8 +1,8 @@
-"""Runs a command in a container and finds out how it ended.
+"""Run a command in a container and report how it ended.
 
-The client's own function loses the exit code or raises one of three kinds of exceptions, returns half of the output
-when its timeout is over, has no timeout while it connects, and turns Ctrl-C into an ApiException. So each command runs
-in a thread that can be abandoned, and the status channel is read here.
+The ``stream`` function of the package ``kubernetes`` is not used. It loses exit codes, has no connection timeout, sends
+no impersonation headers, and needs quadratic time for large output. Each command runs in a thread that can be
+abandoned.
 """
 
 from __future__ import annotations
@@ -12,21 +12,29 @@ import re
 import threading
 import time
 from collections.abc import Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from enum import Enum
 from functools import partial
-from typing import Any
+from urllib.parse import quote, urlencode
 
-from kubernetes.client import CoreV1Api
-from kubernetes.client.exceptions import ApiException
-from kubernetes.stream import stream
+from websocket import ABNF, WebSocket, WebSocketException, WebSocketTimeoutException
 
-from harness.executors.kube.api import Api, one_line
+from harness.executors.kube.api import Api, Failure, one_line
 
-STDOUT, STDERR, STATUS = 1, 2, 3
-_HANDSHAKE = re.compile(r"Handshake status (\d+)")
-_BODY = re.compile(r"-\+-\+-\s*(?!.*-\+-\+-)(?:b?['\"])?(.*?)['\"]?$")
+STDIN, STDOUT, STDERR, STATUS = 0, 1, 2, 3
+PROTOCOLS = ("v5.channel.k8s.io", "v4.channel.k8s.io")
+
+# The API server, the kubelet and the container runtimes report these cases only as text.
 _NOT_STARTED = re.compile(r"executable file not found|no such file or directory|container not found|not running", re.I)
+_CONTAINER_STOPPED = re.compile(
+    r'container not found|container\b.*\bnot running|pod does not exist|pods? "[^"]*" not found'
+    r"|container is in CONTAINER_EXITED|cannot exec in a (stopped|deleted)",
+    re.I,
+)
+
+_NOT_EXECUTABLE = (126, 127)
+"""The shell's exit codes for a program that cannot be executed or is not found."""
 
 PART = 32_768
 """Bytes of standard input that are sent at once."""
@@ -48,13 +56,25 @@ class Verdict(Enum):
 
 @dataclass(frozen=True, slots=True)
 class ExecResult:
-    """``code`` is None unless the command's own exit code is known; ``error`` says why."""
+    """The result of an exec. ``code`` is None unless the command's own exit code is known, and ``error`` explains why.
+
+    ``container_stopped`` is True if Kubernetes reported that the pod or its container no longer runs.
+    """
 
     verdict: Verdict
     code: int | None
     stdout: bytes
     stderr: bytes
     error: str = ""
+    container_stopped: bool = False
+
+    @property
+    def query_failed(self) -> bool:
+        """Whether the result leaves unknown the state of the processes in the container.
+
+        That is the case if exec was refused, could not be opened, was interrupted, or the program is missing.
+        """
+        return (self.code is None or self.code in _NOT_EXECUTABLE) and not self.container_stopped
 
     @property
     def ok(self) -> bool:
@@ -103,37 +123,52 @@ class Job:
         return self._result
 
     def _work(self, api: Api, place: Place, command: list[str], stdin: bytes) -> None:
-        streams = {"stdin": bool(stdin), "stdout": True, "stderr": True, "tty": False, "binary": True}
         try:
-            asked = CoreV1Api(api.client()).connect_get_namespaced_pod_exec, place.pod, place.namespace
-            socket = stream(*asked, container=place.container, command=command, _preload_content=False, **streams)
+            socket = api.transport.open_websocket(_path(place, command, bool(stdin)), PROTOCOLS, self._deadline)
             try:
-                for begin in range(0, len(stdin), PART):
-                    socket.write_stdin(stdin[begin : begin + PART])
-                result = self._follow(socket)
+                for start in range(0, len(stdin), PART):
+                    socket.send_binary(bytes([STDIN]) + stdin[start : start + PART])
+                self._result = self._follow(socket)
             finally:
-                socket.close(timeout=1)
-        except ApiException as error:
-            result = _refused(error)
-        except Exception as error:  # any exception of the websocket library
-            result = ExecResult(Verdict.BROKEN, None, b"", b"", one_line(error))
-        self._result = result
+                with suppress(WebSocketException, OSError):
+                    socket.send_close()
+                socket.shutdown()  # type: ignore[no-untyped-call, unused-ignore]
+        except TimeoutError:
+            pass  # The initial result already reports the timeout.
+        except Failure as failure:
+            self._result = _not_opened(failure)
+        except Exception as error:  # An exception must become a result, or the caller would wait for the deadline.
+            self._result = ExecResult(Verdict.BROKEN, None, b"", b"", one_line(error))
 
-    def _follow(self, socket: Any) -> ExecResult:
+    def _follow(self, socket: WebSocket) -> ExecResult:
+        """Read one message at a time until the status arrives, the connection ends or the deadline passes."""
         parts = {STDOUT: bytearray(), STDERR: bytearray(), STATUS: bytearray()}
         broken = ""
-        while socket.is_open() and not (broken or parts[STATUS]):
+        while not parts[STATUS]:
             left = self._deadline - time.monotonic()
             if left <= 0:
-                said = bytes(parts[STDOUT]), bytes(parts[STDERR])
-                return ExecResult(Verdict.TIMEOUT, None, *said, f"not done within {self._timeout:g} s")
+                output = bytes(parts[STDOUT]), bytes(parts[STDERR])
+                return ExecResult(Verdict.TIMEOUT, None, *output, f"not done within {self._timeout:g} s")
             try:
-                socket.update(timeout=min(left, 1.0))
-            except Exception as error:  # the connection was lost
+                socket.settimeout(left)
+                opcode, data = socket.recv_data(control_frame=True)
+            except WebSocketTimeoutException:
+                continue
+            except (WebSocketException, OSError) as error:
                 broken = one_line(error)
-            for channel, part in parts.items():
-                part.extend(socket._channels.pop(channel, b""))  # read_channel() would wait for more
+                break
+            if opcode == ABNF.OPCODE_CLOSE:
+                break
+            if opcode in (ABNF.OPCODE_BINARY, ABNF.OPCODE_TEXT) and data and data[0] in parts:
+                parts[data[0]] += data[1:]
         return ended(bytes(parts[STDOUT]), bytes(parts[STDERR]), bytes(parts[STATUS]), broken)
+
+
+def _path(place: Place, command: Sequence[str], has_stdin: bool) -> str:
+    streams = ("stdin", "stdout", "stderr") if has_stdin else ("stdout", "stderr")
+    query = {"container": place.container, "command": command, **dict.fromkeys(streams, "true")}
+    pod = f"/api/v1/namespaces/{quote(place.namespace, safe='')}/pods/{quote(place.pod, safe='')}"
+    return f"{pod}/exec?{urlencode(query, doseq=True)}"
 
 
 def run(api: Api, place: Place, command: Sequence[str], timeout: float, stdin: bytes = b"") -> ExecResult:
@@ -159,18 +194,11 @@ def ended(stdout: bytes, stderr: bytes, status: bytes, broken: str = "") -> Exec
             return ExecResult(Verdict.NONZERO, int(message), stdout, stderr, f"exit code {message}")
     message = one_line(told.get("message") or told.get("reason") or told)
     verdict = Verdict.NOT_STARTED if _NOT_STARTED.search(message) and not stdout else Verdict.BROKEN
-    return ExecResult(verdict, None, stdout, stderr, message)
+    return ExecResult(verdict, None, stdout, stderr, message, bool(_CONTAINER_STOPPED.search(message)))
 
 
-def _refused(error: ApiException) -> ExecResult:
-    """The websocket was not opened. Only a clear refusal (4xx) proves that nothing was started."""
-    text = one_line(error.reason or error, 100_000)  # the answer's body comes after its headers
-    handshake = _HANDSHAKE.search(text)
-    status = int(handshake[1]) if handshake is not None else int(error.status or 0)
-    if (body := re.search(r"-\+-\+-\s*b?['\"](\{.*\})", text)) is not None:
-        message = re.search(r'"message":"((?:[^"\\]|\\.)*)"', body[1].replace("\\n", ""))
-        text = message[1].replace('\\"', '"') if message is not None else text
-    elif handshake is not None and (told := _BODY.search(text)) is not None and told[1]:
-        text = f"{told[1].removesuffix(chr(92) + 'n')} (HTTP {status})"  # the kubelet's own text, after the headers
-    never = 400 <= status < 500 or "Connection refused" in text or "Name or service not known" in text
-    return ExecResult(Verdict.NOT_STARTED if never else Verdict.BROKEN, None, b"", b"", f"exec: {text[:300]}")
+def _not_opened(failure: Failure) -> ExecResult:
+    """Return the result of an exec whose WebSocket could not be opened."""
+    verdict = Verdict.BROKEN if failure.sent else Verdict.NOT_STARTED
+    is_stopped = failure.status in (400, 404, 500) and bool(_CONTAINER_STOPPED.search(failure.reason))
+    return ExecResult(verdict, None, b"", b"", f"exec: {failure.reason}", is_stopped)

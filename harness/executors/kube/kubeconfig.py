@@ -1,0 +1,251 @@
+"""Read one context from kubeconfig files, with kubectl's rules (client-go, ``tools/clientcmd``).
+
+The loader of the Python package ``kubernetes`` is not used. It ignores impersonation, requires a valid
+``current-context``, and continues without credentials if a plugin fails.
+
+Errors name fields and files but never quote values, because any value can be a credential.
+"""
+
+from __future__ import annotations
+
+import base64
+import json
+import os
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Any
+from urllib.parse import quote, urlsplit
+
+import yaml
+
+from harness.errors import BadInput
+
+IN_CLUSTER = "in-cluster"
+"""The context name that selects the service account of the pod in which ovnswap runs."""
+
+SERVICE_ACCOUNT = Path("/var/run/secrets/kubernetes.io/serviceaccount")
+DEFAULT_SOURCE = "KUBECONFIG or ~/.kube/config"
+MAX_FILE_SIZE = 32 * 1024**2
+
+
+@dataclass(frozen=True, slots=True)
+class Entry:
+    """A mapping in a kubeconfig, such as a cluster or a user. ``label`` identifies it in error messages."""
+
+    label: str
+    file: Path
+    values: Mapping[str, Any] = field(repr=False)
+
+    def invalid(self, problem: str) -> BadInput:
+        """Return the error for a problem with this entry."""
+        return BadInput(f"invalid {self.label} in {self.file}", why=problem, todo="correct the kubeconfig")
+
+    def text(self, key: str) -> str:
+        """Return a scalar field, or "" if it is not set."""
+        value = self.values.get(key)
+        if isinstance(value, dict | list):
+            raise self.invalid(f"{key} must be a string")
+        return "" if value is None else str(value)
+
+    def flag(self, key: str) -> bool:
+        """Return a Boolean field, or False if it is not set."""
+        value = self.values.get(key)
+        if not isinstance(value, bool | None):
+            raise self.invalid(f"{key} must be true or false")
+        return bool(value)
+
+    def texts(self, key: str) -> list[str]:
+        """Return a field that is a list of strings."""
+        items = self.values.get(key) or []
+        if not isinstance(items, list) or not all(isinstance(item, str) for item in items):
+            raise self.invalid(f"{key} must be a list of strings")
+        return items
+
+    def child(self, key: str) -> Entry:
+        """Return a field that is a mapping. It is empty if the field is not set."""
+        value = self.values.get(key) or {}
+        if not isinstance(value, dict):
+            raise self.invalid(f"{key} must be a mapping")
+        return Entry(self.label, self.file, value)
+
+    def children(self, key: str) -> list[Entry]:
+        """Return a field that is a list of mappings."""
+        items = self.values.get(key) or []
+        if not isinstance(items, list) or not all(isinstance(item, dict) for item in items):
+            raise self.invalid(f"{key} must be a list of mappings")
+        return [Entry(self.label, self.file, item) for item in items]
+
+    def read_file(self, key: str) -> bytes:
+        """Read the file that ``key`` names. A relative path starts at the kubeconfig's directory."""
+        try:
+            return _read(self.file.absolute().parent / self.text(key))
+        except (OSError, ValueError) as error:
+            reason = error.strerror if isinstance(error, OSError) else "invalid path"
+            raise self.invalid(f"cannot read the file named by {key}: {reason}") from None
+
+    def pem(self, key: str) -> bytes:
+        """Return the PEM content of ``KEY-data`` or of the file named by ``KEY``. It is empty if neither is set."""
+        if data := self.text(f"{key}-data"):
+            try:
+                return base64.b64decode("".join(data.split()), validate=True)
+            except ValueError:
+                raise self.invalid(f"{key}-data is not base64") from None
+        return self.read_file(key) if self.text(key) else b""
+
+
+@dataclass(frozen=True, slots=True)
+class Context:
+    """A context with its cluster and user. ``files`` are the kubeconfig files that were merged."""
+
+    name: str
+    source: str
+    files: tuple[Path, ...]
+    cluster: Entry
+    user: Entry
+
+    @property
+    def server(self) -> str:
+        """The API server's URL, without a trailing slash."""
+        url = self.cluster.text("server")
+        try:
+            parts = urlsplit(url)
+            is_valid = parts.scheme in ("http", "https") and bool(parts.hostname) and parts.port != 0
+        except ValueError:
+            is_valid = False
+        if not is_valid:
+            raise self.cluster.invalid("server must be a URL that starts with https:// or http://")
+        if "@" in url:
+            raise self.cluster.invalid("credentials in the server URL are not supported; move them to the user")
+        return f"{parts.scheme}://{parts.netloc}{parts.path}".rstrip("/")
+
+    @property
+    def is_tls(self) -> bool:
+        return self.server.startswith("https:")
+
+    @property
+    def impersonation(self) -> tuple[tuple[str, str], ...]:
+        """The headers for the user's ``as``, ``as-uid``, ``as-groups`` and ``as-user-extra``. Names can repeat."""
+        user, extra = self.user, self.user.child("as-user-extra")
+        headers = [("Impersonate-Uid", uid) for uid in [user.text("as-uid")] if uid]
+        headers += [("Impersonate-Group", group) for group in user.texts("as-groups")]
+        for key in extra.values:
+            headers += [(f"Impersonate-Extra-{quote(str(key), safe='')}", value) for value in extra.texts(key)]
+        if name := user.text("as"):
+            headers.insert(0, ("Impersonate-User", name))
+        elif headers:
+            raise user.invalid("as-uid, as-groups and as-user-extra require as")
+        if not all(value.isprintable() for _, value in headers):
+            raise user.invalid("an impersonation field contains a control character")
+        return tuple(headers)
+
+    def reload(self) -> Context:
+        """Return this context with the credentials that its files contain now.
+
+        Keep the current credentials if the files are unreadable, or if the context now has another server, user or
+        impersonation. A run must not switch clusters or roles.
+        """
+        if not self.files or not all(file.is_file() for file in self.files):  # A pipe can be read only once.
+            return self
+        try:
+            new = _select(self.files, self.name, self.source)
+            if (new.server, new.user.label, new.impersonation) == (self.server, self.user.label, self.impersonation):
+                return Context(self.name, self.source, self.files, self.cluster, new.user)
+        except BadInput:
+            pass
+        return self
+
+
+def load(kubeconfig: Path | None, context: str | None) -> Context:
+    """Read ``context`` from ``kubeconfig``, which defaults to the files in KUBECONFIG and then to ~/.kube/config.
+
+    Raises :class:`BadInput` if there is no valid kubeconfig, or if the context is not given or not found.
+    """
+    if context == IN_CLUSTER:
+        return _in_cluster()
+    source = DEFAULT_SOURCE if kubeconfig is None else str(kubeconfig)
+    listed = str(kubeconfig or os.environ.get("KUBECONFIG") or "~/.kube/config")
+    names = [listed] if os.path.exists(listed) else listed.split(os.pathsep)
+    files = tuple(Path(name) for name in dict.fromkeys(map(os.path.expanduser, names)) if os.path.exists(name))
+    if not files:
+        raise BadInput(f"no kubeconfig at {source}", why="file not found", todo="--kubeconfig FILE, or set KUBECONFIG")
+    return _select(files, context, source)
+
+
+def _select(files: Sequence[Path], name: str | None, source: str) -> Context:
+    documents = [_parse(file) for file in files]
+    contexts, clusters, users = (_merge(documents, kind) for kind in ("context", "cluster", "user"))
+    choices = f"--context NAME, one of: {', '.join(contexts) or 'none'}"
+    if not name:
+        current = next(filter(None, (document.text("current-context") for document in documents)), "")
+        hint = f" (kubectl would take {current})" if current in contexts else ""
+        why = "ovnswap never uses current-context, so that it cannot change a cluster by accident"
+        raise BadInput(f"no context is named{hint}", why=why, todo=choices)
+    if name not in contexts:
+        raise BadInput(f"{source} has no context {name!r}", todo=choices)
+    entry = contexts[name]
+    cluster, user = entry.text("cluster"), entry.text("user")
+    if cluster not in clusters:
+        raise entry.invalid(f"cluster {cluster!r} not found")
+    context = Context(name, source, tuple(files), clusters[cluster], users.get(user, Entry("user", entry.file, {})))
+    if user and user not in users and context.is_tls:
+        raise entry.invalid(f"user {user!r} not found")
+    return context
+
+
+def _merge(documents: Sequence[Entry], kind: str) -> dict[str, Entry]:
+    """Return the contexts, clusters or users by name. The first file that defines a name takes precedence."""
+    merged: dict[str, Entry] = {}
+    for document in documents:
+        entries: dict[str, Entry] = {}
+        for item in document.children(f"{kind}s"):
+            name = item.text("name")
+            if name in entries:
+                raise document.invalid(f"{kind} {name!r} is defined twice")
+            entries[name] = Entry(f"{kind} {name!r}", document.file, item.child(kind).values)
+        merged |= {name: entry for name, entry in entries.items() if name not in merged}
+    return merged
+
+
+def _parse(file: Path) -> Entry:
+    def invalid(why: str) -> BadInput:
+        return BadInput(f"{file} is not a valid kubeconfig", why=why, todo="correct it, or use --kubeconfig FILE")
+
+    try:
+        content = _read(file)
+    except OSError as error:
+        raise BadInput(
+            f"cannot read the kubeconfig {file}", why=str(error.strerror), todo="--kubeconfig FILE"
+        ) from None
+    try:
+        try:
+            values = json.loads(content)  # PyYAML rejects JSON that is indented with tabs.
+        except ValueError:
+            values = next(yaml.safe_load_all(content), None)
+    except (yaml.YAMLError, ValueError, RecursionError) as error:
+        mark = getattr(error, "problem_mark", None)  # PyYAML's own message quotes the line, which can hold a token.
+        raise invalid("invalid YAML" + (f" at line {mark.line + 1}" if mark else "")) from None
+    if not isinstance(values, dict | None):
+        raise invalid("it is not a YAML mapping")
+    return Entry("kubeconfig", file, values or {})
+
+
+def _read(file: Path) -> bytes:
+    with file.open("rb") as stream:
+        content = stream.read(MAX_FILE_SIZE + 1)
+    if len(content) > MAX_FILE_SIZE:
+        raise OSError(0, f"the file is larger than {MAX_FILE_SIZE // 1024**2} MiB")
+    return content
+
+
+def _in_cluster() -> Context:
+    host, port = (os.environ.get(f"KUBERNETES_SERVICE_{part}", "") for part in ("HOST", "PORT"))
+    token = SERVICE_ACCOUNT / "token"
+    if not (host and port and token.is_file()):
+        why = f"KUBERNETES_SERVICE_HOST, KUBERNETES_SERVICE_PORT or {token} is missing"
+        seen = f"context {IN_CLUSTER} requires a pod with a service account"
+        raise BadInput(seen, why=why, todo="use --context with a context of your kubeconfig")
+    server = f"https://[{host}]:{port}" if ":" in host else f"https://{host}:{port}"
+    cluster = Entry("service account", token, {"server": server, "certificate-authority": "ca.crt"})
+    user = Entry("service account", token, {"tokenFile": token.name})
+    return Context(IN_CLUSTER, "the pod's service account", (), cluster, user)

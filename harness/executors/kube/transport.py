@@ -1,0 +1,204 @@
+"""Authenticated connections to an API server, for both REST requests and exec.
+
+Both use the same credential, impersonation headers, proxy and TLS settings, so they cannot act as different identities.
+"""
+
+from __future__ import annotations
+
+import importlib.util
+import json
+import ssl
+import threading
+import time
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import contextmanager, suppress
+from http import HTTPStatus
+from http.client import HTTPException
+from typing import Any
+from urllib.parse import urlsplit
+
+import urllib3
+import websocket
+
+from harness.errors import BadInput
+from harness.executors.door import Failure
+from harness.executors.kube import proxy, tls
+from harness.executors.kube.credentials import Credential, Credentials
+from harness.executors.kube.kubeconfig import Context
+from harness.executors.kube.redaction import one_line
+from harness.util import extras
+
+MAX_IDLE_CONNECTIONS = 8
+
+
+class CredentialFailure(Failure):
+    """A request that was not executed because its credential could not be renewed.
+
+    It counts as transient, so a run that has changed the cluster keeps retrying while the operator logs in again.
+    """
+
+    def __init__(self, error: BadInput) -> None:
+        super().__init__(0, f"{error.seen}: {error.why}", sent=False)
+        self.error = error
+
+
+class Transport:
+    """The connections of one context, shared by all threads.
+
+    If the API server responds with 401, the credential is renewed and the request is repeated once. That is safe for
+    changes too, because the server did not execute the request. Nothing else is retried here.
+    """
+
+    def __init__(self, context: Context) -> None:
+        """Validate the context and obtain its credential. Raises :class:`BadInput` if either fails."""
+        self.context = context
+        self.server = context.server
+        self.proxy = proxy.select(context)
+        self._impersonation = context.impersonation
+        self._check_proxy()
+        self.credentials = Credentials(context)
+        self._lock = threading.Lock()
+        credential = self.credentials.get()
+        self._certificate, self._pools = credential.certificate, self._create_pools(credential)
+
+    def request(self, method: str, url: str, headers: Mapping[str, str], **options: Any) -> urllib3.BaseHTTPResponse:
+        """Send a REST request, like ``urllib3.PoolManager.request``. Also raises :class:`CredentialFailure`."""
+
+        def send() -> tuple[Credential, urllib3.BaseHTTPResponse]:
+            credential, pools = self._current()
+            fields = urllib3.HTTPHeaderDict(headers)
+            for name, value in self._headers(credential):
+                fields.add(name, value.encode().decode("latin-1"))  # Send UTF-8, although http.client encodes Latin-1.
+            return credential, pools.request(method, url, headers=fields, **options)
+
+        credential, response = send()
+        if response.status == HTTPStatus.UNAUTHORIZED and self._renew(credential):
+            response.drain_conn()
+            _, response = send()
+        return response
+
+    def clear(self) -> None:
+        """Close the idle connections."""
+        self._pools.clear()
+
+    def open_websocket(self, path: str, protocols: Sequence[str], deadline: float) -> websocket.WebSocket:
+        """Open a WebSocket to ``path``. ``deadline`` is a value of ``time.monotonic()``.
+
+        Raises :class:`Failure`, or TimeoutError if the deadline passes.
+        """
+        credential, pools = self._current()
+        try:
+            return self._handshake(credential, pools, path, protocols, deadline)
+        except Failure as failure:
+            if failure.status != HTTPStatus.UNAUTHORIZED or not self._renew(credential):
+                raise
+        return self._handshake(*self._current(), path, protocols, deadline)
+
+    def _handshake(
+        self, credential: Credential, pools: urllib3.PoolManager, path: str, protocols: Sequence[str], deadline: float
+    ) -> websocket.WebSocket:
+        # A credential plugin can take minutes. Do not start a command after its caller has stopped waiting.
+        if (timeout := deadline - time.monotonic()) <= 0:
+            raise TimeoutError
+        stream = self._dial(pools, timeout)
+        connection = websocket.WebSocket()
+        try:
+            connection.connect(  # type: ignore[no-untyped-call, unused-ignore]
+                f"ws{self.server.removeprefix('http')}{path}",
+                socket=stream,
+                header=[f"{name}: {value}" for name, value in self._headers(credential)],
+                subprotocols=list(protocols),
+                redirect_limit=0,  # A redirect would send the credential to another host.
+            )
+        except websocket.WebSocketBadStatusException as error:
+            status = error.status_code
+            raise Failure(status, _describe(status, error.resp_body), sent=not 400 <= status < 500) from None
+        except websocket.WebSocketTimeoutException:
+            raise TimeoutError from None
+        except (websocket.WebSocketException, OSError, ValueError) as error:
+            raise Failure(0, f"the WebSocket handshake failed: {one_line(error)}", sent=True) from None
+        if (status := connection.getstatus() or 0) != HTTPStatus.SWITCHING_PROTOCOLS:
+            stream.close()
+            raise Failure(status, _describe(status, None), sent=True)
+        return connection
+
+    def _dial(self, pools: urllib3.PoolManager, timeout: float) -> Any:
+        """Return a connected socket. urllib3 opens it, because websocket-client has different proxy and TLS rules."""
+        connection: Any = pools.connection_from_url(self.server)._new_conn()
+        connection.timeout = timeout
+        if self.proxy is not None and not self.proxy.is_socks:
+            server = urlsplit(self.server)
+            host = f"[{server.hostname}]" if ":" in str(server.hostname) else server.hostname
+            port = server.port or proxy.DEFAULT_PORTS[server.scheme]
+            connection.set_tunnel(host, port, self.proxy.headers, self.proxy.scheme)
+        try:
+            connection.connect()
+        except (urllib3.exceptions.HTTPError, HTTPException, OSError, ValueError) as error:
+            connection.close()
+            via = f" through {self.proxy.url}" if self.proxy is not None else ""
+            raise Failure(0, f"cannot connect{via}: {one_line(error)}", sent=False) from None
+        return connection.sock
+
+    def _headers(self, credential: Credential) -> list[tuple[str, str]]:
+        authorization = [("Authorization", credential.authorization)] if credential.authorization else []
+        return [*authorization, *self._impersonation]
+
+    def _current(self) -> tuple[Credential, urllib3.PoolManager]:
+        """Return the current credential, and connection pools that present its client certificate."""
+        with _as_failure():
+            credential = self.credentials.get()
+            with self._lock:
+                if credential.certificate != self._certificate:
+                    self._certificate, self._pools = credential.certificate, self._create_pools(credential)
+                return credential, self._pools
+
+    def _renew(self, rejected: Credential) -> bool:
+        with _as_failure():
+            return self.credentials.renew(rejected)
+
+    def _create_pools(self, credential: Credential) -> urllib3.PoolManager:
+        options: dict[str, Any] = {"retries": False, "maxsize": MAX_IDLE_CONNECTIONS}
+        secure: ssl.SSLContext | None = None
+        if self.context.is_tls:
+            secure = tls.create_context(self.context, credential)
+            name = self.context.cluster.text("tls-server-name") or None
+            options |= {"ssl_context": secure, "cert_reqs": secure.verify_mode, "server_hostname": name}
+        if self.proxy is None:
+            return urllib3.PoolManager(**options)
+        if self.proxy.is_socks:
+            from urllib3.contrib.socks import SOCKSProxyManager
+
+            # With socks5h, the proxy resolves the server's name. kubectl does that for socks5 too.
+            login = self.proxy.username or None, self.proxy.password or None
+            return SOCKSProxyManager(f"socks5h://{self.proxy.address}", *login, **options)
+        return urllib3.ProxyManager(
+            self.proxy.url, proxy_headers=self.proxy.headers, proxy_ssl_context=secure, **options
+        )
+
+    def _check_proxy(self) -> None:
+        if self.proxy is None:
+            return
+        if self.proxy.is_socks:
+            if importlib.util.find_spec("socks") is None:
+                raise BadInput(f"the proxy {self.proxy.url} requires PySocks", todo=extras.install("kube"))
+        elif not self.context.is_tls and (self._impersonation or self.proxy.scheme == "https"):
+            # urllib3 does not tunnel plain HTTP, and it merges repeated headers when it forwards a request.
+            why = "an http:// server cannot be combined with an HTTPS proxy, or with a proxy and impersonation"
+            seen = f"context {self.context.name} is not supported through the proxy {self.proxy.url}"
+            raise BadInput(seen, why=why, todo="use the API server's https:// URL")
+
+
+@contextmanager
+def _as_failure() -> Iterator[None]:
+    try:
+        yield
+    except BadInput as error:
+        raise CredentialFailure(error) from None
+
+
+def _describe(status: int, body: bytes | None) -> str:
+    """Return the message of a rejected handshake. Response headers are omitted because they can contain cookies."""
+    text = (body or b"").decode(errors="replace").strip()
+    with suppress(ValueError, TypeError, KeyError):
+        text = json.loads(text)["message"]
+    return f"{one_line(text or 'the WebSocket upgrade was rejected')} (HTTP {status})"
