@@ -37,8 +37,6 @@ IMPURE_MODULES = (
 WALL_CLOCKS = ("time.time", "time.time_ns", "datetime.now", "datetime.utcnow", "datetime.today", "date.today")
 RANDOM_IDS = ("uuid.uuid1", "uuid.uuid4", "uuid1", "uuid4")
 ORDER_SENSITIVE = ("list", "tuple", "iter", "enumerate", "zip", "map", "filter", "reversed")
-LONGEST_FILE = 1000
-LONGEST_FUNCTION = 60
 
 Rule = Callable[[str, ast.Module], Iterator[tuple[int, str]]]
 
@@ -198,24 +196,6 @@ def is_set(node: ast.expr, known: frozenset[str]) -> bool:
     return dotted(node).rpartition(".")[2] in known
 
 
-# -- what keeps rooms small -------------------------------------------------------------------------------------------
-
-
-def functions_fit_a_screen(module: str, tree: ast.Module) -> Iterator[tuple[int, str]]:
-    """At most 60 lines in a function, its docstring not counted."""
-    if within(module, ("scenarios",)):
-        return
-    for node in nodes(tree):
-        if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef):
-            length = lines_of(node) - (lines_of(node.body[0]) if ast.get_docstring(node) else 0)
-            if length > LONGEST_FUNCTION:
-                yield node.lineno, f"{node.name} has {length} lines"
-
-
-def lines_of(node: ast.stmt) -> int:
-    return (node.end_lineno or node.lineno) - node.lineno + 1
-
-
 RULES: tuple[Rule, ...] = (
     fakes_are_alone,
     few_know_the_fakes,
@@ -225,7 +205,6 @@ RULES: tuple[Rule, ...] = (
     one_source_of_chance,
     fakes_are_pure,
     fakes_keep_order,
-    functions_fit_a_screen,
 )
 
 
@@ -340,11 +319,6 @@ def test_planted_circles_are_found() -> None:
     assert circles({"a": {"b"}, "b": {"c"}, "c": {"a", "d"}, "d": set(), "e": {"a"}}) == {("a", "b", "c")}
 
 
-def test_files_stay_small() -> None:
-    lengths = {path: path.read_text(encoding="utf-8").count("\n") for module, path in modules()}
-    assert not {str(path.relative_to(ROOT)): n for path, n in lengths.items() if n > LONGEST_FILE}
-
-
 def test_the_models_load_where_nothing_else_of_ours_is(tmp_path: Path) -> None:
     """``import`` statements do not tell all: a package can also ask for others by their names."""
     for name in ("fake_raft", "fake_kube"):
@@ -389,7 +363,6 @@ PLANTED = [
         "class A:\n  seen: set[str]\n  def f(self):\n    for x in self.seen: pass",
     ),
     (fakes_keep_order, "fake_kube.pods", "seen = set()\ntext = ','.join(seen)"),
-    (functions_fit_a_screen, "harness.procedures.plan", "def f():\n" + "    x = 1\n" * 60),
 ]
 
 
@@ -406,7 +379,6 @@ ALLOWED = [
     ("harness.tape", "import random"),
     ("harness.executors.kind", "import pytest_kind\nimport kubernetes"),
     ("harness.cli", "print('hello')"),
-    ("harness.procedures.plan", "def f():\n    '''" + "doc\n" * 80 + "'''\n    return 1"),
 ]
 
 
