@@ -1,11 +1,10 @@
 """What was released goes on working: commands and options, names that are imported, JSON keys, and saved plans.
 
-``tests/released`` was written by the first release, and the scenarios of each come from git. Take nothing away.
+The releases themselves wrote the fixtures in ``tests/released``. Do not edit or remove them.
 """
 
 from __future__ import annotations
 
-import ast
 import inspect
 import json
 import os
@@ -20,14 +19,13 @@ from typing import Any
 import click
 import pytest
 from support_cli import LEAVER, SIM, ovnswap
-from support_releases import RELEASES, ROOT, git, unpack
+from support_releases import RELEASED, RELEASES, ROOT, read_scenarios
 
 from harness import compat
 from harness.cli import cli
 from harness.errors import ExitCode
 from harness.procedures.plan import load
 
-RELEASED = Path(__file__).parents[1] / "released"
 NAMES = json.loads((RELEASED / "names.json").read_text(encoding="utf-8"))
 MODULES = dict(line.split(":") for line in (RELEASED / "modules.txt").read_text(encoding="utf-8").splitlines())
 """Names by module: what it defined, and what a package offered from its modules. Type variables are left out."""
@@ -119,37 +117,21 @@ def test_a_class_that_docs_and_scenarios_use_keeps_its_members(name: str) -> Non
     assert set(NAMES["members"][name]) <= members
 
 
-def scenarios() -> list[tuple[str, str]]:
-    """(commit, file) of each release's scenarios; those of its corpus test the project itself. None without history."""
-    try:
-        paths = [(commit, git("ls-tree", "--name-only", commit, "scenarios/").decode().split()) for commit in RELEASES]
-    except (OSError, subprocess.CalledProcessError):
-        return []
-    return [
-        (commit, path)
-        for commit, there in paths
-        for path in there
-        if path.startswith("scenarios/test_") and path != "scenarios/test_corpus.py"
-    ]
-
-
-SCENARIOS = scenarios()
-
-
-def test_the_releases_are_in_the_history() -> None:
-    if SCENARIOS:
-        return
-    missing = "the released scenarios are in git's history, which is not here: git fetch --unshallow"
-    if os.environ.get("CI") or os.environ.get("OVN_REQUIRE"):
-        pytest.fail(missing)
-    pytest.skip(missing)
+SCENARIOS = [
+    (commit, path)
+    for commit in RELEASES
+    for path in read_scenarios(commit)
+    if path.startswith("scenarios/test_") and path != "scenarios/test_corpus.py"  # The corpus tests the project itself.
+]
 
 
 @pytest.mark.sampled("released scenarios", 8)
 @pytest.mark.parametrize(("commit", "path"), SCENARIOS)
 def test_a_released_scenario_runs(commit: str, path: str, tmp_path: Path) -> None:
     """In a project that has copied the release's scenarios, as people do."""
-    unpack(commit, tmp_path, "conftest.py", "scenarios", "ci")
+    for name, content in read_scenarios(commit).items():
+        (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
+        (tmp_path / name).write_bytes(content)
     (tmp_path / "less_gc.py").write_text("import gc\ngc.set_threshold(100_000)\n")  # as in our own conftest.py
     command = [sys.executable, "-W", "error::DeprecationWarning", "-m", "pytest", "-q", path, "--ovn-backend", "sim"]
     command += ["-p", "less_gc"]
@@ -158,24 +140,12 @@ def test_a_released_scenario_runs(commit: str, path: str, tmp_path: Path) -> Non
     assert ran.returncode == 0, ran.stdout[-5000:]
 
 
-@pytest.mark.parametrize("commit", RELEASES if SCENARIOS else ())
+@pytest.mark.parametrize("commit", RELEASES)
 def test_what_a_release_imported_in_its_scenarios_and_documentation_is_there(commit: str) -> None:
-    paths = (
-        git("ls-tree", "-r", "--name-only", commit, "scenarios", "docs", "README.md", "conftest.py").decode().split()
-    )
-    texts = {path: git("show", f"{commit}:{path}").decode() for path in paths if path.endswith((".py", ".md"))}
-    sources = [text for path, text in texts.items() if path.endswith(".py")]
-    sources += [block for text in texts.values() for block in re.findall(r"(?ms)^```python\n(.*?)^```", text)]
-    names = {
-        (node.module, alias.name)
-        for source in sources
-        for node in ast.walk(ast.parse(source))
-        if isinstance(node, ast.ImportFrom) and (node.module or "").startswith(compat.PACKAGES)
-        for alias in node.names
-    }
-    assert len(names) > 50
-    for module, name in sorted(names):
-        exec(f"from {module} import {name}", {})
+    statements = (RELEASED / commit / "imports.txt").read_text(encoding="utf-8").splitlines()
+    assert len(statements) > 50
+    for statement in statements:
+        exec(statement, {})
 
 
 def test_only_released_names_are_kept() -> None:

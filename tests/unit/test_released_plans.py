@@ -1,103 +1,36 @@
-"""Plans that earlier releases have saved are carried out as they were saved; their journals and pages open, too.
-
-Each release makes its own here, by its own command, from git's history.
-"""
+"""Plans, journals and runbooks that earlier releases saved still work. The fixtures are in ``tests/released``."""
 
 from __future__ import annotations
 
 import json
-import os
-import subprocess
-import sys
+import shutil
 from collections.abc import Callable
-from functools import cache
 from pathlib import Path
-from shutil import which
 
 import pytest
 from click.testing import Result
 from support_cli import LEAVER, complaint, ovnswap
-from support_releases import RELEASES, unpack
+from support_releases import RELEASED, RELEASES, SAVED, THIRD, WORDS
 
 from harness.errors import ExitCode
 from harness.procedures.plan import load
 
-THIRD, SPARE = "kube-ovn-control-plane3", "kube-ovn-control-plane4"
-LOST = f"--begin node-loss@{LEAVER} --begin node-loss@{THIRD}"
-NEW = "--kubernetes 1.28 --kube-ovn v1.14.0 --ovs 3.5"
-PLANS = {
-    "49d622e": {
-        "remove": f"remove {LEAVER}",
-        "remove-one-of-two": f"remove {LEAVER} --accept-stall --members 2",
-        "remove-one-of-four": f"remove {LEAVER} --members 4",
-        "add": f"add {SPARE}",
-        "replace": f"replace {LEAVER} --with {SPARE}",
-        "replace-on-a-new-release": f"replace {LEAVER} --with {SPARE} {NEW}",
-        "documented-remove": f"remove {LEAVER} --procedure documented",
-        "documented-add": f"add {SPARE} --procedure documented",
-        "documented-replace": f"replace {LEAVER} --with {SPARE} --procedure documented",
-    },
-    "56302ce": {
-        "remove-from-kubernetes": f"remove {LEAVER} --from-kubernetes",
-        "replace-a-dead-one": f"replace {LEAVER} --with {SPARE} --begin node-loss@{LEAVER}",
-        "readdress": f"readdress {LEAVER} --begin new-address@{LEAVER}",
-        "repair": f"repair {LEAVER} --begin nb-damaged@{LEAVER}",
-        "repair-an-empty-one": f"repair {LEAVER} --begin wipe@{LEAVER}",
-        "repair-a-kicked-one": f"repair {LEAVER} --begin kicked@{LEAVER}",
-        "recover": f"recover --gone {LEAVER} --gone {THIRD} {LOST}",
-        "restore": "restore nb.backup",
-        "documented-repair": f"repair {LEAVER} --procedure documented --begin nb-damaged@{LEAVER}",
-        "documented-recover": f"recover --procedure documented {LOST}",
-    },
-    "c1bc667d": {"remove-and-mend": f"remove {LEAVER} --mend --members 5 --begin kicked@{LEAVER}"},
-}
-"""What is typed behind ``ovnswap plan`` for each verb and procedure, by the first release that knows it."""
-KINDS = {name: words for plans in PLANS.values() for name, words in plans.items()}
-SAVED = [(commit, name) for at, commit in enumerate(RELEASES) for first in RELEASES[: at + 1] for name in PLANS[first]]
-MAKE = """
-import json, sys
-from click.testing import CliRunner
-from harness.cli import cli
-plans = json.load(sys.stdin)
-for name, words in plans.items():
-    CliRunner().invoke(cli, ["plan", *words.split(), "--backend", "sim", "-f", name + ".json"])
-remove = [*plans["remove"].split(), "--backend", "sim"]
-CliRunner().invoke(cli, ["plan", *remove, "-o", "md", "-f", "plan.md"])
-CliRunner().invoke(cli, ["apply", *remove, "--journal", "journal.jsonl"])
-"""
 
+@pytest.fixture
+def saved(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Callable[[str, str], Path]:
+    """Provide a function that copies a release's files to the working directory and returns the path of one plan."""
 
-@pytest.fixture(scope="module")
-def saved(tmp_path_factory: pytest.TempPathFactory) -> Callable[[str, str], Path]:
-    """Returns the plan of a name that a release has saved."""
+    def copy(commit: str, name: str) -> Path:
+        directory = shutil.copytree(RELEASED / commit, tmp_path / commit)
+        monkeypatch.chdir(directory)
+        return directory / f"{name}.json"
 
-    @cache
-    def folder(commit: str) -> Path:
-        code, plans = tmp_path_factory.mktemp("release"), tmp_path_factory.mktemp("plans")
-        try:
-            unpack(commit, code, "harness", "fake_raft", "fake_kube")
-        except subprocess.CalledProcessError:
-            pytest.skip("the releases are in git's history, which is not here")  # test_released.py demands it
-        if which("ovsdb-tool") is not None:
-            back_up(plans / "nb.backup")
-        environment = {**os.environ, "PYTHONPATH": str(code)}
-        command = [sys.executable, "-c", MAKE]
-        subprocess.run(command, cwd=plans, env=environment, input=json.dumps(KINDS), text=True, check=True)
-        return plans
-
-    return lambda commit, name: folder(commit) / f"{name}.json"
-
-
-def back_up(path: Path) -> None:
-    """Write a small copy of nb."""
-    subprocess.run(["ovsdb-tool", "create", path, "/usr/share/ovn/ovn-nb.ovsschema"], check=True)
-    row = {"op": "insert", "table": "NB_Global", "row": {"options": ["map", [["mac_prefix", "0a:1b:2c"]]]}}
-    subprocess.run(["ovsdb-tool", "transact", path, json.dumps(["OVN_Northbound", row])], check=True)
+    return copy
 
 
 def typed(command: str, path: Path, *options: str) -> Result:
     """``command`` for the saved plan, in a lab like that for which it was made."""
-    words = KINDS[path.stem].split()
+    words = WORDS[path.stem].split()
     named = ("--members", "--begin", "--kubernetes", "--kube-ovn", "--ovs")
     lab = [word for before, word in zip(["", *words], words, strict=False) if {before, word} & {*named}]
     return ovnswap(command, str(path), *lab, *options, env={"XDG_STATE_HOME": str(path.parent)})
@@ -107,8 +40,6 @@ def typed(command: str, path: Path, *options: str) -> Result:
 def test_a_plan_is_carried_out_as_it_was_saved(saved: Callable[[str, str], Path], commit: str, name: str) -> None:
     """The documented procedures leave clusters that are not in order, which is no matter of their age."""
     path = saved(commit, name)
-    if name == "restore" and which("ovsdb-tool") is None:
-        pytest.skip("ovsdb-tool is not installed here")
     plan = load(path.read_text(encoding="utf-8"))
     result = typed("apply", path, "-o", "json")
     assert [one["title"] for one in json.loads(result.stdout)["steps"]] == [step.title for step in plan.steps]
@@ -120,8 +51,6 @@ def test_a_plan_is_carried_out_as_it_was_saved(saved: Callable[[str, str], Path]
 def test_it_is_rehearsed_so_too(saved: Callable[[str, str], Path], commit: str, name: str) -> None:
     """Whether it is good is another matter: the first release's order for two members may end without a leader."""
     path = saved(commit, name)
-    if name == "restore" and which("ovsdb-tool") is None:
-        pytest.skip("ovsdb-tool is not installed here")
     faults = ("--faults", "operator-dies", "--runs", "4", "--jobs", "1")
     result = typed("rehearse", path, *faults, "-o", "json")
     assert result.exit_code in (ExitCode.OK, ExitCode.FAILED), result.output
