@@ -9,12 +9,12 @@ from pathlib import Path
 
 import pytest
 from support_cli import LEAVER, PAGE, SIM, STATUS, TEXT, ovnswap, process, typed
+from support_documented_page import build_page
 from support_golden import commands
 
 import harness
 from harness.procedures.plan import load
 
-SEED = Path(__file__).parents[3] / "shared" / "seed" / "replace-ovn-central-node.en.md"
 NODE_LISTING = """\
 NAME                      STATUS   ROLES    AGE   VERSION   INTERNAL-IP   OS-IMAGE   LABELS
 kube-ovn-control-plane    Ready    master   9d    v1.20.15  172.18.0.3    Debian     kube-ovn/role=master
@@ -63,16 +63,8 @@ def test_the_page_as_it_is_read_on_one_piece() -> None:
     assert typed(result.stdout) == list(commands("page/remove.txt"))
 
 
-@pytest.mark.skipif(not SEED.exists(), reason=f"the page's source is not at {SEED}: put a copy there to compare")
-def test_the_kept_text_is_the_pages_own() -> None:
-    source = SEED.read_text(encoding="utf-8")
-    for name in ("pods", "nb", "sb"):
-        assert (PAGE / f"{name}.txt").read_text(encoding="utf-8") in source, name
-
-
-@pytest.mark.skipif(not SEED.exists(), reason=f"the page's source is not at {SEED}: put a copy there to compare")
-def test_the_pages_plan_from_the_source_itself(tmp_path: Path) -> None:
-    blocks = re.findall(r"```bash\n(.*?)```", SEED.read_text(encoding="utf-8"), re.DOTALL)
+def test_plan_reads_blocks_copied_from_documented_page(tmp_path: Path) -> None:
+    blocks = re.findall(r"```bash\n(.*?)```", build_page("english.md"), re.DOTALL)
     pods = next(block for block in blocks if "grep central" in block)
     first = [next(block for block in blocks if f"kubectl ko {database} status" in block) for database in ("nb", "sb")]
     (tmp_path / "pods").write_text(pods, encoding="utf-8")

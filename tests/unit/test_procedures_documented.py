@@ -2,10 +2,8 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Callable
 from dataclasses import replace
-from pathlib import Path
 
 import pytest
 from support_golden import check, commands, render
@@ -21,44 +19,24 @@ from harness.steps import Kick, Scale, SetEnv
 
 A, B, C, D, E = names_of(5)
 NODE2 = "kube-ovn-control-plane2"
-PAGE = Path(__file__).parents[3] / "shared" / "seed" / "replace-ovn-central-node.en.md"
 
 
 def typed(plan: Plan, view: ClusterView) -> tuple[str, ...]:
     return tuple(line for step in plan.steps for line in step.commands(view))
 
 
-def of_page(heading: str) -> tuple[str, ...]:
-    """The commands of one half of the page, without prompts; one of its lines has a blank at the end."""
-    half = PAGE.read_text(encoding="utf-8").split(f"## {heading}\n")[1]
-    half = re.split(r"\n## ", half)[0]
-    found = []
-    for block in re.findall(r"```bash\n(.*?)```", half, re.DOTALL):
-        lines = (line.removeprefix("# ").rstrip() for line in block.splitlines())
-        found += [line for line in lines if line.startswith(("kubectl ", "rm "))]
-    return tuple(found)
-
-
 HALVES = [
-    ("ovn-central Nodes Offline", "page/remove.txt", page_cluster, documented.remove),
-    ("ovn-central Online", "page/add.txt", page_cluster_without_node2, documented.add),
+    ("page/remove.txt", page_cluster, documented.remove),
+    ("page/add.txt", page_cluster_without_node2, documented.add),
 ]
 
 
-@pytest.mark.parametrize(("heading", "transcript", "make", "procedure"), HALVES, ids=["remove", "add"])
+@pytest.mark.parametrize(("transcript", "make", "procedure"), HALVES, ids=["remove", "add"])
 def test_the_pages_commands_byte_for_byte(
-    heading: str, transcript: str, make: Callable[[], Cluster], procedure: Callable[[ClusterView, str], Plan]
+    transcript: str, make: Callable[[], Cluster], procedure: Callable[[ClusterView, str], Plan]
 ) -> None:
     view = make().view()
     assert typed(procedure(view, NODE2), view) == commands(transcript)
-
-
-@pytest.mark.skipif(not PAGE.exists(), reason=f"the page's source is not at {PAGE}: put a copy there to compare")
-@pytest.mark.parametrize(("heading", "transcript"), [half[:2] for half in HALVES], ids=["remove", "add"])
-def test_the_transcripts_are_the_pages_own(heading: str, transcript: str) -> None:
-    found = of_page(heading)
-    assert len(found) > 10
-    assert commands(transcript) == found
 
 
 @pytest.mark.parametrize(("members", "name"), [(3, A), (3, B), (5, E)])

@@ -11,6 +11,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 from strategies_status import members
+from support_documented_page import PAGES, build_page
 
 from harness.cluster import MemberStatus, PeerConnection, ServerEntry
 from harness.cluster.raft_status import (
@@ -29,7 +30,6 @@ from harness.util.terminal_text import plain_lines
 
 ROOT = Path(__file__).resolve().parents[2]
 GOLDEN = ROOT / "tests" / "transcripts" / "status"
-SEED = ROOT.parent / "shared" / "seed"
 ERRORS = sorted(GOLDEN.glob("error-*.txt"))
 STATUSES = sorted(set(GOLDEN.glob("*.txt")) - set(ERRORS))
 
@@ -192,12 +192,9 @@ def test_a_terminal_or_a_page_changes_nothing(path: Path, damage) -> None:
     assert parse(damage(text)) == parse(text)
 
 
-@pytest.mark.parametrize("ending", ["txt", "md", "en.md"])
-def test_the_page_itself(ending: str) -> None:
-    path = SEED / f"replace-ovn-central-node.{ending}"
-    if not path.exists():
-        pytest.skip(f"the documentation page is not there: save it as ../shared/seed/{path.name}")
-    text = path.read_text(encoding="utf-8")
+@pytest.mark.parametrize("page", PAGES)
+def test_parse_reads_every_status_of_documented_page(page: str) -> None:
+    text = build_page(page)
     parts = re.split(r"(?m)^(?=.*kubectl ko [ns]b status)", text)[1:]
     found = [parse(part[: part.index("status: ok") + len("status: ok\n")]) for part in parts]
     order = ["nb-before-kick", "nb-after-kick", "sb-before-kick", "sb-after-kick", "nb-before-add", "sb-before-add"]

@@ -6,6 +6,7 @@ from dataclasses import replace
 from pathlib import Path
 
 import pytest
+from support_documented_page import PAGES, build_page
 from support_views import healthy
 
 from harness import runbook, steps
@@ -21,8 +22,6 @@ from harness.runbook.source_file import Typed
 from harness.util.shell import only_on
 
 ROOT = Path(__file__).parents[2]
-SEED = ROOT.parent / "shared" / "seed"
-PAGES = ("replace-ovn-central-node.md", "replace-ovn-central-node.en.md", "replace-ovn-central-node.txt")
 A, B, C, D = ("kube-ovn-control-plane", *(f"kube-ovn-control-plane{n}" for n in (2, 3, 4)))
 
 SCRIPT = """\
@@ -45,13 +44,6 @@ ssh root@$NODE rm -rf /etc/origin/ovn
 """
 
 
-def seed(name: str) -> bytes:
-    path = SEED / name
-    if not path.is_file():
-        pytest.skip(f"the documentation's page is not at {SEED}: put it there to read it")
-    return path.read_bytes()
-
-
 def one(text: str, view: ClusterView, node: str = C, name: str = "a.sh") -> runbook.Runbook:
     books = runbook.read(text.encode(), name, view, node)
     assert len(books) == 1
@@ -70,7 +62,7 @@ def told(book: runbook.Runbook) -> list[steps.Step]:
 @pytest.mark.parametrize("node", [A, B, C])
 def test_the_page_becomes_the_documented_steps(page: str, members: int, node: str) -> None:
     view = healthy(members, 1).view()
-    out, _ = runbook.read(seed(page), page, view, node)
+    out, _ = runbook.read(build_page(page).encode(), page, view, node)
     assert out.unclear == ()
     assert told(out) == list(documented.remove(view, node).steps)
 
@@ -80,7 +72,7 @@ def test_the_page_becomes_the_documented_steps(page: str, members: int, node: st
 def test_the_pages_second_half_brings_a_node_in(page: str, members: int) -> None:
     view = healthy(members, 1).view()
     newcomer = view.nodes[-1].name
-    _, into = runbook.read(seed(page), page, view, newcomer)
+    _, into = runbook.read(build_page(page).encode(), page, view, newcomer)
     assert (into.verb, into.unclear) == ("add", ())
     assert told(into) == list(documented.add(view, newcomer).steps)
 
