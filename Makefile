@@ -1,57 +1,74 @@
-# `make scenarios` and `make test` need nothing but make, git and python3: ci/setup.sh does the rest.
+# `make scenarios` and `make test` need only make, bash and Python. tests/README.md describes the tiers and variables.
 SHELL := /bin/bash
 .DEFAULT_GOAL := help
 
-# pytest workers: for unit tests and the simulator (busy), and for real ovsdb-server processes (mostly waiting).
+# The number of pytest workers for CPU-bound tests, and for tests on real ovsdb-server processes, which mostly wait.
 export SIM_WORKERS ?= 2
 export OVN_WORKERS ?= 4
-# Backends that must run, by commas: a skip there is a failure.
+# A comma-separated list of backends that must run.
 export OVN_REQUIRE ?=
 
-.PHONY: help setup scenarios test nightly lint bench compiled gate mutants conformance track-record judge-page one-file clean
+.PHONY: help venv setup lock scenarios test test-all test-rest nightly lint bench compiled gate mutants conformance \
+	track-record judge-page one-file clean
 
-help: ## print this
-	@sed -nE 's/^([a-z-]+): ##/\1/p; s/^([a-z-]+): [a-z]+ ##/\1/p' $(MAKEFILE_LIST) | awk '{printf "make %-10s", $$1; $$1=""; print}'
+help: ## list the targets
+	@sed -nE 's/^([a-z%-]+):[a-z ]* ##/\1/p' $(MAKEFILE_LIST) | \
+		awk '{sub("%", "PART", $$1); printf "make %-13s", $$1; $$1=""; print}'
 
-setup: ## make .venv and, as root, install Debian's OVS and OVN packages
+venv: ## create .venv with the locked dependencies
+	@ci/setup.sh venv
+
+setup: ## create .venv and, as root, install OVS, OVN and bubblewrap
 	@ci/setup.sh
 
-scenarios: setup ## run the scenarios in the simulator
+scenarios: venv ## run the scenarios in the simulator
 	@ci/check.sh scenarios
 
-test: setup ## lint, types, tests, scenarios on every backend that can run here; of what is costly a sample
+test: venv ## run the fast tests and the scenarios in the simulator (needs only Python)
 	@ci/check.sh test
 
-nightly: setup ## the same without samples, with the compiled simulator, the gate, and real pods where Docker can be had
+test-all: venv ## also run lint, the slow tests and the tests that need system packages
+	@ci/check.sh test-all
+
+test-rest: venv ## run the part of test-all that `make test` does not run
+	@ci/check.sh test-rest
+
+nightly: venv ## run everything, with a random seed (SEED=N repeats a run)
 	@ci/check.sh nightly
 
-lint: setup ## ruff and mypy
+nightly-%: venv ## run one part: sim, ovsdb, other-ovs, compiled, gate, libraries, api-servers, one-file, lowest or kind
+	@ci/check.sh nightly $*
+
+lint: venv ## run ruff and mypy
 	@ci/check.sh lint
 
-bench: setup ## print how fast things are
+lock: venv ## update ci/constraints.txt after a change of dependencies (UPGRADE=1 moves to the newest versions)
+	@ci/lock.sh
+
+bench: setup ## run the benchmarks
 	@ci/check.sh bench
 
-compiled: setup ## compile the simulator with mypyc into .make/compiled (rehearsals almost twice as fast)
+compiled: venv ## compile the simulator with mypyc into .make/compiled (almost twice as fast)
 	@ci/check.sh compiled
 
-gate: setup ## gate our own procedures, and measure the gate by their mutants (BUDGET=60s for each)
+gate: setup ## gate the built-in procedures, and score the gate on their mutants (BUDGET=60s for each)
 	@ci/check.sh gate
 
-mutants: setup ## measure the gate anew, and keep what killed each mutant (OF="guarded:add ...")
+mutants: setup ## score the gate again, and record what killed each mutant (OF="guarded:add ...")
 	@ci/check.sh mutants
 
-conformance: setup ## compare the model with real servers case by case, and print the table
+conformance: setup ## compare the simulator with real servers, and print a table of the cases
 	@ci/check.sh conformance
 
 track-record: setup ## replay the corpus of known failures, and write its README.md
 	@ci/check.sh track-record
 
-judge-page: setup ## try documented and guarded with every single fault, and keep the figures (NODES=3: 5 to 15 minutes)
+judge-page: setup ## run the documented and guarded procedures with every single fault, and record the results (NODES=3)
 	@ci/check.sh judge-page
 
-one-file: setup ## write dist/ovnswap-x86_64: ovnswap and its Python in one file, for machines without either (needs micromamba)
+one-file: setup ## build dist/ovnswap-x86_64, a single executable that includes Python (needs micromamba)
 	@ci/one-file/build.sh
 
-clean: ## remove what make and the tests have made in this directory
+clean: ## remove the files that make and the tests have created
 	rm -rf .venv .make .mypy_cache .ruff_cache .pytest_cache .hypothesis out build dist
 	find . -name __pycache__ -type d -prune -exec rm -rf {} +

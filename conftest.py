@@ -1,9 +1,8 @@
-"""What every test run of this checkout shares: ovnswap's pytest plugin, the Hypothesis profiles, and the samples of
-costly tests (ci/sampling.py).
+"""Shared configuration of this checkout's tests: plugins, Hypothesis profiles and the kind cluster.
 
-``ovn-dev`` (the default) explores anew on each run and remembers what failed; ``ovn-pr`` runs the same examples every
-time, for gates, and three times as many at night; ``ovn-nightly`` explores for hours. None has a deadline: simulated
-time is what scenarios are about, and machines are shared.
+The default Hypothesis profile, ``ovn-pr``, generates the same examples on every run. The others are random: ``ovn-dev``
+is quick and remembers failures, ``ovn-random`` is used by ``make nightly``, and ``ovn-nightly`` searches for hours.
+No profile has a deadline, because the tests run in simulated time and on shared machines.
 """
 
 from __future__ import annotations
@@ -13,6 +12,7 @@ import os
 import shutil
 import tempfile
 from collections.abc import Iterator
+from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
@@ -24,7 +24,7 @@ from hypothesis import HealthCheck, settings
 import harness.pytest_plugin
 from harness.cluster.spec import ClusterSpec
 
-pytest_plugins = ("ci.sampling",)
+pytest_plugins = ("ci.tiers", "ci.sampling")
 gc.set_threshold(100_000)  # with Python's 700, garbage collection takes a third of the time to collect the tests
 
 EVERYTHING = os.environ.get("OVN_SAMPLE") == "all"
@@ -32,14 +32,23 @@ EVERYTHING = os.environ.get("OVN_SAMPLE") == "all"
 
 SHARED = settings(
     deadline=None,
+    derandomize=False,  # Hypothesis defaults to True if the variable CI is set.
     print_blob=True,
     # A test's cluster factory is function-scoped; each example makes and closes its own cluster.
     suppress_health_check=[HealthCheck.function_scoped_fixture, HealthCheck.too_slow],
 )
 settings.register_profile("ovn-dev", parent=SHARED, max_examples=10)
 settings.register_profile("ovn-pr", parent=SHARED, max_examples=60 if EVERYTHING else 20, derandomize=True)
+settings.register_profile("ovn-random", parent=SHARED, max_examples=60, database=None)
 settings.register_profile("ovn-nightly", parent=SHARED, max_examples=2000, stateful_step_count=30)
-settings.load_profile("ovn-dev")
+settings.load_profile("ovn-pr")
+
+# Hypothesis mixes the literals of all imported project modules into its examples. Even with a fixed seed, the examples
+# would then change with unrelated edits and with the order of the tests. No public setting turns this off.
+with suppress(ImportError):  # Older versions have neither the module nor the feature.
+    from hypothesis.internal.conjecture import providers
+
+    providers.is_local_module_file = lambda path: False
 
 
 def pytest_addoption(pluginmanager: pytest.PytestPluginManager) -> None:

@@ -1,14 +1,27 @@
 #!/usr/bin/env bash
-# ci/check.sh scenarios|test|nightly|lint|bench|compiled|gate|mutants|conformance|track-record|judge-page: what the make targets do once ci/setup.sh has been here.
-# Everything is run even if something fails; the last line says what ran where, the exit status whether all was well.
+# Usage: ci/check.sh TARGET, or ci/check.sh nightly [PART...]. Runs a make target after ci/setup.sh has created .venv.
+# All stages run even if one fails. The last lines list what failed, what did not run, and the tests per backend.
 set -euo pipefail
 cd "$(dirname "$0")/.."
-PATH=$PATH:/usr/sbin:/sbin
-unset PYTHONDONTWRITEBYTECODE # set in many containers: each of some hundred processes would compile all sources again
-trap 'exit 130' INT # pytest answers Ctrl-C with a clean end and status 2: begin nothing new after it
+KUBERNETES=${OVNSWAP_KUBERNETES:-${XDG_CACHE_HOME:-${HOME:-}/.cache}/ovnswap/kubernetes}
+PATH=$PATH:/usr/sbin:/sbin:$KUBERNETES/bin
+unset PYTHONDONTWRITEBYTECODE # Many containers set this, and hundreds of subprocesses would each recompile the sources.
+trap 'exit 130' INT # pytest handles Ctrl-C and exits normally, so the next stage would start.
 
 REPORTS=.make/reports
+COMPILED=.make/compiled
+NIGHTLY_PARTS=(lint compiled gate sim ovsdb other-ovs libraries api-servers one-file lowest kind)
+# The tests with these markers run in their own parts of `make nightly`.
+OWN_PARTS="needs_compiled or needs_kind or needs_libraries or needs_old_api_servers or needs_other_ovs"
+VENV=.venv
 failed=()
+omitted=()
+seed_options=()
+is_part_requested=
+
+has() { command -v "$1" >/dev/null 2>&1; }
+python() { "$VENV/bin/python" "$@"; }
+is_required() { [[ ",${OVN_REQUIRE:-}," == *",$1,"* ]]; }
 
 stage() { # stage NAME COMMAND...
   local name=$1
@@ -17,107 +30,190 @@ stage() { # stage NAME COMMAND...
   "$@" || failed+=("$name")
 }
 
-python() { .venv/bin/python "$@"; }
+prepare() { # prepare NAME COMMAND...: a stage that returns its status, because later stages depend on it
+  local before=${#failed[@]}
+  stage "$@"
+  [ ${#failed[@]} = "$before" ]
+}
 
-COMPILED=.make/compiled
+not_run() { # not_run NAME REASON: this is a failure if the user asked for that part by name
+  omitted+=("$1 ($2)")
+  [ -z "$is_part_requested" ] || failed+=("$1")
+}
 
-quickly() { # quickly COMMAND...: with the compiled simulator, if there is one; ovnswap itself needs no help
+with_compiled() { # with_compiled COMMAND...: use the compiled simulator if it exists
   [ ! -e $COMPILED/made-by.py ] || local -x PYTHONPATH=$PWD/$COMPILED
   "$@"
 }
 
-# A test that hangs even after its timeout (900 s) ends its worker, which says where it was; the run goes on.
-run_pytest() { # run_pytest NAME WORKERS ARGUMENTS...
-  local name=$1 workers=$2
+# If a test still hangs after its timeout of 900 s, faulthandler prints a traceback and ends the worker.
+run_pytest() { # run_pytest REPORT WORKERS ARGUMENT...
+  local report=$REPORTS/$1 workers=$2
   shift 2
-  python -m pytest -q -n "$workers" --dist worksteal --durations 10 --hypothesis-profile "${OVN_PROFILE:-ovn-dev}" \
+  rm -rf "$report"
+  python -m pytest -q -n "$workers" --dist worksteal --durations 10 --hypothesis-profile "${OVN_PROFILE:-ovn-pr}" \
     -o faulthandler_timeout=1000 -o faulthandler_exit_on_timeout=true \
-    --ovn-report "$REPORTS/$name" --junitxml "$REPORTS/$name/junit.xml" "$@"
+    --ovn-report "$report" --junitxml "$report/junit.xml" ${seed_options[@]+"${seed_options[@]}"} "$@"
 }
 
-required_only() { # those of OVN_REQUIRE that are named, as options
-  local backend wanted=",${OVN_REQUIRE:-},"
-  for backend in "$@"; do
-    [[ $wanted == *",$backend,"* ]] && printf -- '--ovn-require-backend=%s\n' "$backend"
-  done
-  return 0
+run_simulated() { # run_simulated REPORT TIER MARKERS [ARGUMENT...]
+  run_pytest "$1" "${SIM_WORKERS:-2}" tests scenarios --ovn-backend sim,ovsdb --tier "$2" -m "$3" "${@:4}"
+}
+
+# Real servers use real timers, so they never run concurrently with the CPU-bound tests.
+run_on_real_servers() { # run_on_real_servers REPORT TIER MARKERS
+  # Network faults need root. Outside CI, other users get a list of the skipped tests instead of failures.
+  [ $EUID = 0 ] || [ -n "${CI:-}" ] || local -x OVN_ALLOW_SKIPS=1
+  local required=()
+  ! is_required ovsdb || required=(--ovn-require-backend=ovsdb)
+  run_pytest "$1" "${OVN_WORKERS:-4}" tests scenarios --ovn-backend sim,ovsdb --tier "$2" -m "$3" \
+    ${required[@]+"${required[@]}"}
 }
 
 lint() {
   stage "ruff check" python -m ruff check .
   stage "ruff format" python -m ruff format --check .
   stage "mypy" python -m mypy
-  stage "size" python bench/size.py --lines
 }
 
 scenarios() {
-  stage "scenarios on sim" run_pytest sim "${SIM_WORKERS:-2}" scenarios --ovn-backend sim
+  stage "scenarios in the simulator" run_pytest sim "${SIM_WORKERS:-2}" scenarios --ovn-backend sim --tier fast
 }
 
-# The OVS of other Debian releases, to be compared with: tests skip those that could not be had.
-other_ovs() {
-  ! command -v apt-get >/dev/null || ci/ovs-roots.sh || echo "goes on without; what needs them will be skipped"
+fast_tests() {
+  stage "fast tests, and scenarios in the simulator" run_simulated sim fast "not real_ovsdb" --ovn-require-backend=sim
 }
 
-# Real processes measure real time, and so does kind's cluster, which does not even form beside a busy simulator on two
-# cores: one after the other. Of costly tests a sample runs, which ci/sampling.py chooses by the commit.
-everything() {
+# Succeed if a variable asks for tests that the fast tier does not include.
+is_more_requested() {
+  is_required ovsdb || is_required kind || [ -n "${OVN_SAMPLE:-}" ] || [ "${OVN_KIND:-0}" != 0 ] ||
+    [ "${OVN_BROWSER:-0}" = 1 ] || [ "${OVN_KUBERNETES:-0}" = 1 ]
+}
+
+system_packages() { prepare "system packages" ci/setup.sh tests; }
+
+# Download the Kubernetes programs. Fail if the tests that need them must be deselected.
+api_server() {
+  if has micromamba; then
+    stage "Kubernetes programs" ci/kubernetes.sh
+  elif [ ! -x "$KUBERNETES/bin/etcd" ] && [ "${OVN_KUBERNETES:-0}" != 1 ]; then
+    not_run "tests with a real API server" "micromamba is not installed"
+    return 1
+  fi
+}
+
+remaining_tests() {
+  local markers="not real_ovsdb"
   lint
-  local required
-  mapfile -t required < <(required_only sim)
-  stage "tests, and scenarios on sim" run_pytest sim "${SIM_WORKERS:-2}" tests scenarios \
-    --ovn-backend sim,ovsdb -m "not real_ovsdb" "${required[@]}"
-  stage "OVS of other Debian releases" other_ovs
-  mapfile -t required < <(required_only ovsdb)
-  stage "tests and scenarios on real ovsdb-server" run_pytest ovsdb "${OVN_WORKERS:-4}" tests scenarios \
-    --ovn-backend sim,ovsdb -m real_ovsdb "${required[@]}"
-  one_file
+  system_packages || return 0
+  api_server || markers+=" and not needs_api_server"
+  stage "slow tests, and tests that need system packages" run_simulated slow rest "$markers"
+  stage "tests and scenarios on real ovsdb-server" run_on_real_servers ovsdb rest real_ovsdb
   on_kind
 }
 
-# All that `make test` takes samples of, and what it leaves out: the compiled simulator, the gate, pods in kind.
-nightly() {
-  export OVN_SAMPLE=all OVN_KIND=${OVN_KIND:-auto} OVN_PROFILE=${OVN_PROFILE:-ovn-pr}
-  ! command -v cc >/dev/null || compiled
-  ! command -v micromamba >/dev/null || stage "older API servers, and a controller in Go" ci/kubernetes.sh all
-  stage "our own procedures, gated" .venv/bin/ovnswap gate guarded --time-budget all --runs "${GATE_RUNS:-600}" \
+# Run scenarios on real ovn-central pods. OVN_KIND is 0 (never), 1 (required), auto (if Docker is available) or ready
+# (if Docker already has the images). OVN_WITHIN is the time limit for the whole run; this stage gets what remains.
+on_kind() { # on_kind [REPORT TEST...]
+  local status=0 name="scenarios on ${1:-kind}"
+  if [ "${OVN_KIND:-0}" = 0 ]; then
+    not_run "$name" "they need Docker: make nightly-kind"
+    return
+  fi
+  if [ "$OVN_KIND" = ready ] && ! ci/lab.sh ready; then
+    not_run "$name" "Docker is not running or lacks the images: make nightly-kind"
+    return
+  fi
+  printf '== %s\n' "$name"
+  KIND_LEFT=${OVN_WITHIN:+$((OVN_WITHIN - SECONDS))} ci/on-kind.sh "$REPORTS/${1:-kind}" "${@:2}" || status=$?
+  if [ $status = 75 ] && [ "$OVN_KIND" != 1 ] && ! is_required kind; then
+    not_run "$name" "Docker is not available"
+  elif [ $status != 0 ]; then
+    failed+=("$name")
+  fi
+}
+
+nightly_lint() { lint; }
+
+nightly_compiled() {
+  has cc || { not_run "compiled simulator" "no C compiler found" && return; }
+  prepare "compile the simulator" python bench/compile.py $COMPILED || return 0
+  stage "compiled simulator" run_simulated compiled nightly needs_compiled
+}
+
+nightly_gate() {
+  stage "gate of the built-in procedures" .venv/bin/ovnswap gate guarded --time-budget all --runs "${GATE_RUNS:-600}" \
     --corpus scenarios/corpus --replays 0 --report $REPORTS/gate
-  everything
-  if [ $EUID = 0 ] && command -v micromamba >/dev/null && [ "$OVN_KIND" != 0 ]; then # images from packages: both ends
+}
+
+nightly_sim() {
+  local markers="not (real_ovsdb or $OWN_PARTS)"
+  system_packages || return 0
+  api_server || markers+=" and not needs_api_server"
+  stage "all tests without real ovsdb-server" run_simulated sim nightly "$markers" --ovn-require-backend=sim
+}
+
+nightly_ovsdb() {
+  system_packages || return 0
+  stage "all tests on real ovsdb-server" run_on_real_servers ovsdb nightly "real_ovsdb and not ($OWN_PARTS)"
+}
+
+nightly_other_ovs() {
+  has apt-get || { not_run "other OVS releases" "apt-get is not installed" && return; }
+  system_packages && prepare "download other OVS releases" ci/ovs-roots.sh || return 0
+  stage "other OVS releases" run_on_real_servers other-ovs nightly needs_other_ovs
+}
+
+# These libraries have their own environment, so that they cannot change the results of the other tiers.
+nightly_libraries() {
+  system_packages && prepare "install Ansible, Dask, kr8s and lightkube" ci/setup.sh libraries || return 0
+  has kubectl || api_server || return 0
+  local VENV=.make/libraries
+  PATH=$PWD/$VENV/bin:$PATH stage "Ansible, Dask, kr8s and lightkube" run_simulated libraries nightly needs_libraries
+}
+
+nightly_api_servers() {
+  has micromamba && has go || { not_run "older API servers and client-go" "they need micromamba and go" && return; }
+  prepare "download older API servers" ci/kubernetes.sh all || return 0
+  stage "older API servers and client-go" run_simulated api-servers nightly needs_old_api_servers
+}
+
+# The smoke test runs on a system that has only busybox and the C library of CentOS 7.
+nightly_one_file() {
+  has micromamba || { not_run "one-file build" "micromamba is not installed" && return; }
+  system_packages && prepare "one-file build" ci/one-file/build.sh || return 0
+  has kubectl || api_server
+  stage "one-file smoke test" .venv/bin/ovnswap lab --speed 5 -- ci/one-file/smoke.sh "dist/ovnswap-$(uname -m)"
+}
+
+nightly_lowest() {
+  stage "lowest dependency versions" ci/lowest-versions.sh
+}
+
+nightly_kind() {
+  local OVN_KIND=${OVN_KIND:-auto} before=${#omitted[@]}
+  on_kind
+  # Node images for the oldest and the newest Kubernetes release are built from conda-forge packages.
+  if [ ${#omitted[@]} = "$before" ] && [ $EUID = 0 ] && has micromamba; then
     LAB_KUBERNETES=1.20 on_kind kind-1.20 scenarios
     LAB_KUBERNETES=1.34 on_kind kind-1.34 scenarios
   fi
 }
 
-# ovnswap as one file, tried where there is nothing but busybox and the C library of CentOS 7.
-one_file() {
-  if ! command -v micromamba >/dev/null; then
-    echo "SKIPPED: ovnswap as one file, which needs micromamba (https://mamba.readthedocs.io)"
-    return
-  fi
-  stage "ovnswap as one file" ci/one-file/build.sh
-  stage "the one file on an old system" .venv/bin/ovnswap lab --speed 5 -- ci/one-file/smoke.sh "dist/ovnswap-$(uname -m)"
-}
-
-# Real ovn-central pods. OVN_KIND: 0 leaves them out, 1 demands them, "auto" runs them where Docker can be had, "ready" only
-# where it runs and has the images. OVN_WITHIN: seconds in which all stages are to end; this one, the last, gets no more
-# than is left of them.
-on_kind() { # on_kind [REPORT TESTS...]
-  local status=0
-  if [ "${OVN_KIND:-0}" = 0 ]; then
-    echo "SKIPPED: scenarios on kind, which need Docker and a quarter of an hour: make nightly, or make test OVN_KIND=1"
-    return
-  fi
-  if [ "$OVN_KIND" = ready ] && ! ci/lab.sh ready; then
-    echo "SKIPPED: scenarios on kind, as Docker does not run here with their images: make nightly"
-    return
-  fi
-  printf '== scenarios on kind\n'
-  KIND_LEFT=${OVN_WITHIN:+$((OVN_WITHIN - SECONDS))} ci/on-kind.sh "$REPORTS/${1:-kind}" "${@:2}" || status=$?
-  if [ $status = 75 ] && [ "$OVN_KIND" != 1 ] && [[ ",${OVN_REQUIRE:-}," != *,kind,* ]]; then
-    return
-  fi
-  [ $status = 0 ] || failed+=("scenarios on kind")
+nightly() { # nightly [PART...]
+  local part
+  for part in "$@"; do
+    [[ " ${NIGHTLY_PARTS[*]} " == *" $part "* ]] || usage_error "unknown part $part -> use one of: ${NIGHTLY_PARTS[*]}"
+  done
+  SEED=${SEED:-$((RANDOM * 32768 + RANDOM))}
+  [[ $SEED =~ ^[0-9]+$ ]] || usage_error "invalid SEED $SEED -> use the number that the earlier run printed"
+  export OVN_SAMPLE=all OVN_PROFILE=${OVN_PROFILE:-ovn-random}
+  seed_options=(--hypothesis-seed "$SEED" --ovn-seed "$SEED")
+  echo "seed: $SEED"
+  if [ $# = 0 ]; then set -- "${NIGHTLY_PARTS[@]}"; else is_part_requested=yes; fi
+  for part in "$@"; do
+    "nightly_${part//-/_}"
+  done
 }
 
 compiled() {
@@ -130,73 +226,84 @@ bench() {
   for script in bench/*.py; do
     [[ $script =~ compile|last_release ]] || stage "$script" python "$script"
   done
-  command -v cc >/dev/null || return 0
+  has cc || return 0
   compiled
   stage "bench/swaps.py, compiled" python bench/swaps.py 5 $COMPILED
 }
 
-# RUNS: at most so many faults for each procedure; 0 for all. NODES: 3, 5 or both.
+# RUNS limits the number of faults per procedure (0 for no limit). NODES is 3, 5 or both.
 judge_page() {
   local nodes
   read -ra nodes <<<"${NODES:-3 5}"
-  ! command -v cc >/dev/null || compiled
-  stage "the page, judged" quickly python ci/judge_page.py "${RUNS:-0}" 0 "${nodes[@]}"
+  ! has cc || compiled
+  stage "single faults in the documented and guarded procedures" with_compiled python ci/judge_page.py "${RUNS:-0}" 0 "${nodes[@]}"
 }
 
-# CASES: names of cases, by blanks; all if empty.
+# CASES is a space-separated list of case names (default: all).
 conformance() {
   local cases
   read -ra cases <<<"${CASES:-}"
-  stage "OVS of other Debian releases" other_ovs
+  ci/ovs-roots.sh || not_run "other OVS releases" "ci/ovs-roots.sh failed"
   PYTHONPATH=. stage "conformance" python tests/conformance/table.py "${cases[@]}"
   [ "${N:-20}" = 0 ] || PYTHONPATH=.:tests/conformance stage "random scripts" python -m differential "${N:-20}" "${FIRST:-0}"
 }
 
-# Our own procedures, and how many of their mutants the gate finds. BUDGET is for each procedure.
+# Gate the built-in procedures, and count the mutants that the gate finds. BUDGET is the time per procedure.
 gate() {
-  ! command -v cc >/dev/null || compiled
+  ! has cc || compiled
   stage "gate" .venv/bin/ovnswap gate guarded --time-budget "${BUDGET:-60s}" \
     --corpus scenarios/corpus --report $REPORTS/gate
   stage "mutants" .venv/bin/ovnswap gate guarded --mutants --time-budget "${BUDGET:-300s}"
   stage "every recorded kill" python -m pytest -q tests/quality/test_mutants_recorded.py
 }
 
-# OF: the subjects; all if empty.
+# OF lists the procedures to mutate (default: all).
 mutants() {
   local subjects
   read -ra subjects <<<"${OF:-guarded documented}"
   stage "mutants" python ci/mutants.py "${subjects[@]}"
 }
 
-# BACKENDS: where the known failures are replayed.
+# BACKENDS lists the backends on which the known failures are replayed.
 track_record() {
   local backends
   read -ra backends <<<"${BACKENDS:-sim ovsdb}"
   stage "track record" python ci/track_record.py "${backends[@]}"
 }
 
+usage_error() {
+  echo "$*" >&2
+  exit 2
+}
+
 finish() {
-  local stage
-  for stage in "${failed[@]}"; do
-    echo "failed: $stage"
+  local name
+  for name in ${omitted[@]+"${omitted[@]}"}; do
+    echo "NOT RUN: $name"
   done
-  [ ! -d $REPORTS ] || python ci/summary.py $REPORTS
+  for name in ${failed[@]+"${failed[@]}"}; do
+    echo "failed: $name"
+  done
+  [ ${#seed_options[@]} = 0 ] || echo "to repeat this run, add SEED=$SEED to the make command"
+  [ ! -d $REPORTS ] || python -m ci.summary $REPORTS
   [ ${#failed[@]} = 0 ]
 }
 
-rm -rf $REPORTS
-case ${1:-} in
-  scenarios) scenarios ;;
-  test) everything ;;
-  nightly) nightly ;;
-  lint) lint ;;
-  bench) bench ;;
-  compiled) compiled ;;
-  gate) gate ;;
-  mutants) mutants ;;
-  conformance) conformance ;;
-  track-record) track_record ;;
-  judge-page) judge_page ;;
-  *) echo "usage: ci/check.sh scenarios|test|nightly|lint|bench|compiled|gate|mutants|conformance|track-record|judge-page" >&2 && exit 2 ;;
+target=${1:-}
+if [ "$target" = test ] && is_more_requested; then
+  echo "running make test-all, because an OVN_* variable asks for tests that make test does not include"
+  target=test-all
+fi
+[ "$target" = test-rest ] || rm -rf $REPORTS # The summary of test-rest includes the preceding `make test`.
+case $target in
+  test) fast_tests ;;
+  test-rest) remaining_tests ;;
+  test-all)
+    fast_tests
+    remaining_tests
+    ;;
+  nightly) nightly "${@:2}" ;;
+  scenarios | lint | bench | compiled | gate | mutants | conformance | track-record | judge-page) "${target//-/_}" ;;
+  *) usage_error "unknown target '$target' -> run make to list the targets" ;;
 esac
 finish

@@ -1,60 +1,49 @@
-"""Which part of the costly tests a run takes: a pytest plugin that the checkout's conftest.py loads.
+"""Select a fixed sample of the expensive test cases. The checkout's conftest.py loads this pytest plugin.
 
-``@pytest.mark.sampled("mutants", 6)`` makes a test one of the family "mutants", of which each run takes one in six.
-Tests on real servers are a family of their own (``REAL_SERVERS``). The commit decides which part that
-is, so a commit's run is always the same one, and a week of commits goes through all of them.
+``@pytest.mark.sampled("mutants", 6)`` runs one in six cases of a test function, and always at least one. Tests on real
+servers are sampled even without the marker. The cases are ranked by a hash of their IDs, so every commit runs the same
+cases, and a new case replaces at most one other case of its own function.
 
-A test file or a test that is named on the command line runs whole. ``OVN_SAMPLE`` decides in place of the commit, for
-named files too: it is ``all``, as in ``make nightly``, or any word. A failed run says which word makes the same sample
-again.
+``OVN_SAMPLE=all`` and ``--tier nightly`` run every case. Any other value of ``OVN_SAMPLE`` selects a different sample.
+Without ``--tier`` and ``OVN_SAMPLE``, a file named on the command line runs completely. A named test always does.
 """
 
 from __future__ import annotations
 
+import hashlib
 import json
 import os
-import subprocess
-import zlib
-from collections import defaultdict
-from collections.abc import Mapping
+from collections import Counter, defaultdict
+from collections.abc import Generator, Mapping
 from pathlib import Path
 from typing import Any
 
 import pytest
 
+from ci.tiers import Tier, is_simulated_scenario, tier_of
 from harness.pytest_plugin import backend_of
 
-MARKERS = (
-    "sampled(family, of): each run takes one in `of` tests of this family; make nightly takes all",
-    "nightly(reason, but=()): has no effect any more, as each run takes a sample of all tests on real servers",
-)
+MARKER = "sampled(family, of): `make test-all` runs one in `of` cases of this function, and `make nightly` runs all"
 REAL_SERVERS = ("real servers", 8)
-"""The family of all tests on real servers."""
+"""The family and the sampling rate of tests on real servers."""
 VARIABLE = "OVN_SAMPLE"
 EVERY = "all"
-NO_GIT = "fixed"
 FILE = "sampled.json"
-"""File below the directory of ``--ovn-report`` that says how many tests of each family ran."""
+"""The file in the ``--ovn-report`` directory that holds the counts."""
 
 Counts = Mapping[str, tuple[int, int]]
-"""Family -> (tests that ran, tests that exist)."""
+"""For each family, the number of selected cases and the number of all cases."""
 
-CHOSEN = pytest.StashKey[str]()
 COUNTS = pytest.StashKey[dict[str, tuple[int, int]]]()
 
 
-def commit() -> str:
-    """The checked-out commit; a fixed word without git."""
-    command = ["git", "-C", str(Path(__file__).parent), "rev-parse", "--short=12", "HEAD"]
-    try:
-        return subprocess.run(command, capture_output=True, text=True, check=True).stdout.strip()
-    except (OSError, subprocess.CalledProcessError):
-        return NO_GIT
-
-
 def family_of(item: pytest.Item) -> tuple[str, int] | None:
-    """(family of a test, n): one in n of them runs. None for a test that always runs. For a test on real servers with a
-    family of its own the smaller share counts."""
+    """Return the family of a test and its sampling rate, or None if the test is not sampled.
+
+    If a test on real servers has its own marker, the smaller sample takes precedence.
+    """
+    if is_simulated_scenario(item):
+        return None
     marker = item.get_closest_marker("sampled")
     own = (str(marker.args[0]), int(marker.args[1])) if marker is not None else None
     if backend_of(item) != "ovsdb":
@@ -62,78 +51,71 @@ def family_of(item: pytest.Item) -> tuple[str, int] | None:
     return own if own is not None and own[1] > REAL_SERVERS[1] else REAL_SERVERS
 
 
-def named_files(config: pytest.Config) -> set[Path]:
-    """Test files that run completely, because the command line names them or a test in them."""
+def find_exempt_files(config: pytest.Config) -> set[Path]:
+    """Return the files that are not sampled because of how the command line names them."""
+    is_sample_requested = bool(os.environ.get(VARIABLE) or config.getoption("tier"))
     named = [argument.partition("::") for argument in config.args]
-    paths = (Path(config.invocation_params.dir, path) for path, test, _ in named if test or VARIABLE not in os.environ)
+    paths = (Path(config.invocation_params.dir, path) for path, test, _ in named if test or not is_sample_requested)
     return {path.resolve() for path in paths if path.is_file()}
 
 
-def words(counts: Counts) -> str:
-    """The line that says which families were sampled; "" if everything ran."""
-    parts = [f"{family} {taken} of {there}" for family, (taken, there) in counts.items() if taken < there]
-    return f"sampled: {', '.join(parts)}; the rest: make nightly" if parts else ""
+def find_omitted(items: list[pytest.Item], salt: str) -> set[pytest.Item]:
+    """Return the cases that are outside the sample."""
+    groups: dict[tuple[str, int, bool], list[pytest.Item]] = defaultdict(list)
+    for item in items:
+        if (family := family_of(item)) is not None:
+            # Nightly cases form their own group. Otherwise they could be a function's whole sample in `make test-all`.
+            groups[item.nodeid.partition("[")[0], family[1], tier_of(item) is Tier.NIGHTLY].append(item)
+    omitted: set[pytest.Item] = set()
+    for (_, rate, _), cases in groups.items():
+        others = [item for item in cases if not item.get_closest_marker("core")]
+        others.sort(key=lambda item: hashlib.sha256((salt + item.nodeid).encode()).digest())
+        size = max(1, len(cases) // rate) - (len(cases) - len(others))
+        omitted.update(others[max(0, size) :])
+    return omitted
 
 
-# -- pytest's hooks ---------------------------------------------------------------------------------------------------
+def describe(counts: Counts) -> str:
+    """Return a line with the size of the sample, or an empty string if every case ran."""
+    selected, total = (sum(count[index] for count in counts.values()) for index in (0, 1))
+    return f"sampled: {selected} of {total} expensive cases; make nightly runs all" if selected < total else ""
 
 
 def pytest_configure(config: pytest.Config) -> None:
-    for marker in MARKERS:
-        config.addinivalue_line("markers", marker)
+    config.addinivalue_line("markers", MARKER)
     config.stash[COUNTS] = {}
-    told = getattr(config, "workerinput", {}).get("sample")
-    config.stash[CHOSEN] = told or os.environ.get(VARIABLE) or commit()
 
 
-@pytest.hookimpl(optionalhook=True)
-def pytest_configure_node(node: Any) -> None:
-    """Tell xdist's workers the commit: one that is made during the run must not give them different samples."""
-    node.workerinput["sample"] = node.config.stash[CHOSEN]
-
-
-@pytest.hookimpl(trylast=True)
-def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
-    """Choose the sample. This comes after -m and -k, so that it has the right size among the remaining tests."""
-    chosen = config.stash[CHOSEN]
-    turn = zlib.crc32(chosen.encode())
-    named = named_files(config)
-    tests: dict[str, int] = defaultdict(int)
-    taken: dict[str, int] = defaultdict(int)
-    kept, left_out = [], []
-    for item in items:
-        found = family_of(item)
-        if found is None or chosen == EVERY or item.path in named:
-            kept.append(item)
-            continue
-        family, of = found
-        is_taken = (tests[family] + turn) % of == 0
-        (kept if is_taken else left_out).append(item)
-        tests[family] += 1
-        taken[family] += is_taken
-    if left_out:
-        config.hook.pytest_deselected(items=left_out)
-        items[:] = kept
-    config.stash[COUNTS] = {family: (taken[family], count) for family, count in tests.items()}
+@pytest.hookimpl(wrapper=True)
+def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> Generator[None, None, None]:
+    """Choose the sample before ``--tier``, ``-m`` and ``-k`` apply, so that they cannot change it."""
+    salt = os.environ.get(VARIABLE, "")
+    omitted: set[pytest.Item] = set()
+    if salt != EVERY and config.getoption("tier") != "nightly":
+        exempt = find_exempt_files(config)
+        omitted = find_omitted([item for item in items if item.path not in exempt], salt)
+    yield
+    families = {item: family[0] for item in items if (family := family_of(item)) is not None}
+    selected = Counter(name for item, name in families.items() if item not in omitted)
+    config.stash[COUNTS] = {name: (selected[name], total) for name, total in Counter(families.values()).items()}
+    config.hook.pytest_deselected(items=[item for item in items if item in omitted])
+    items[:] = [item for item in items if item not in omitted]
     if hasattr(config, "workeroutput"):
         config.workeroutput["sampled"] = config.stash[COUNTS]
 
 
 @pytest.hookimpl(optionalhook=True)
 def pytest_testnodedown(node: Any) -> None:
-    """Take the counts from one of xdist's workers, which all choose the same sample."""
+    """Copy the counts from an xdist worker. All workers select the same sample."""
     node.config.stash[COUNTS].update(getattr(node, "workeroutput", {}).get("sampled", {}))
 
 
 @pytest.hookimpl(trylast=True)
-def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter, exitstatus: int, config: pytest.Config) -> None:
+def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter, config: pytest.Config) -> None:
     counts = config.stash[COUNTS]
     report = config.getoption("ovn_report")
     if report:
         Path(report).mkdir(parents=True, exist_ok=True)
         Path(report, FILE).write_text(json.dumps(counts) + "\n", encoding="utf-8")
-    if not words(counts):
-        return
-    if exitstatus:
-        terminalreporter.write_line(f"the same sample again: make test {VARIABLE}={config.stash[CHOSEN]}")
-    terminalreporter.write_line(words(counts))
+    if line := describe(counts):
+        terminalreporter.write_line(line)

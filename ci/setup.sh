@@ -1,69 +1,82 @@
 #!/usr/bin/env bash
-# Make .venv with the package and its test tools, and see to Debian's OVS and OVN packages.
-# Quick when nothing has changed; needs root only to install packages, and goes on without them.
+# Usage: ci/setup.sh [venv|ovn|tests|libraries]. Every mode creates .venv first, and is quick if nothing has changed.
+#   venv       only .venv, with the versions in ci/constraints.txt
+#   ovn        (default) also OVS, OVN and bubblewrap; prints the install command and continues if they are missing
+#   tests      also every system package for `make test-all`; fails if one is missing, unless OVN_ALLOW_SKIPS=1
+#   libraries  also .make/libraries, a second environment with the packages in ci/requirements-nightly.txt
+# System packages are installed only when running as root.
 set -euo pipefail
 cd "$(dirname "$0")/.."
-PATH=$PATH:/usr/sbin:/sbin # where Debian keeps ovsdb-server and ip, also for users whose PATH lacks it
+PATH=$PATH:/usr/sbin:/sbin # Debian installs ovsdb-server and ip here.
 
-PACKAGES=(openvswitch-common ovn-common ovn-central iproute2 iptables bubblewrap)
-PROGRAMS=(ovsdb-server ovsdb-tool ovs-appctl ovn-nbctl ovn-northd ip iptables bwrap)
+# Each entry is PROGRAM:PACKAGE.
+OVN_PROGRAMS=(ovsdb-server:openvswitch-common ovn-nbctl:ovn-common ovn-northd:ovn-central ip:iproute2 iptables:iptables
+  bwrap:bubblewrap)
+TEST_PROGRAMS=(busybox:busybox-static git:git jq:jq make:make openssl:openssl ps:procps strace:strace)
 OVN_UNITS=(ovn-central.service ovn-northd.service ovn-ovsdb-server-nb.service ovn-ovsdb-server-sb.service)
 
-# The tests of the HTML page look at it in a browser, if there is one; with OVN_BROWSER=1 there must be.
-if [ "${OVN_BROWSER:-0}" = 1 ]; then
-  PACKAGES+=(chromium)
-  PROGRAMS+=(chromium)
-fi
-
-if command -v micromamba >/dev/null 2>&1; then # ci/one-file/smoke.sh makes an old system with it
-  PACKAGES+=(busybox-static)
-  PROGRAMS+=(busybox)
-fi
-
 say() { printf 'setup: %s\n' "$*" >&2; }
-is_root() { [ "$(id -u)" = 0 ]; }
 has() { command -v "$1" >/dev/null 2>&1; }
+can_install() { [ "$(id -u)" = 0 ] && has apt-get; }
 
-apt_install() {
-  local log=.make/apt.log
+# with_progress LOG PATTERN COMMAND...: print the output lines that match PATTERN, and the end of the log on failure.
+with_progress() {
+  local log=$1 pattern=$2 line
+  shift 2
   mkdir -p .make
-  export DEBIAN_FRONTEND=noninteractive
-  if ! { apt-get -q -o DPkg::Lock::Timeout=120 update &&
-    apt-get -q -o DPkg::Lock::Timeout=120 install -y --no-install-recommends "$@"; } >"$log" 2>&1 </dev/null; then
-    tail -n 20 "$log" >&2
-    return 1
-  fi
+  "$@" </dev/null 2>&1 | tee "$log" | while IFS= read -r line; do
+    [[ ! $line =~ $pattern ]] || printf '  %s\n' "${BASH_REMATCH[0]}" >&2
+  done && return
+  tail -n 20 "$log" >&2
+  return 1
 }
 
-installed() { [ "$(dpkg-query -W -f='${db:Status-Status}' "$1" 2>/dev/null)" = installed ]; }
+apt_install() {
+  local apt=(env DEBIAN_FRONTEND=noninteractive apt-get -q -o DPkg::Lock::Timeout=120)
+  with_progress .make/apt.log '^Fetched .*' "${apt[@]}" update &&
+    with_progress .make/apt.log '^(Fetched .*|Setting up [^ ]+)' "${apt[@]}" install -y --no-install-recommends "$@"
+}
 
-# Debian's ovn-central starts its own OVN at once, and at every boot. Whoever installs it for its programs does not want
-# that, and its servers would take the ports. Where it was installed before, its services stay as they are.
-install_ovn() {
-  local package wanted=() status=0
-  for package in "${PACKAGES[@]}"; do
-    installed "$package" || wanted+=("$package")
-  done
-  if installed ovn-central || ! [ -d /run/systemd/system ]; then
-    apt_install "${wanted[@]}"
+# Debian's ovn-central package starts OVN immediately and at every boot, which would occupy the ports that the tests
+# use. Keep its services off, unless the package was already installed.
+install_packages() {
+  local status=0
+  if [[ " $* " != *" ovn-central "* ]] || ! [ -d /run/systemd/system ]; then
+    apt_install "$@"
     return
   fi
-  systemctl mask --quiet --runtime "${OVN_UNITS[@]}" 2>/dev/null || return # they don't exist yet, and it says so
-  apt_install "${wanted[@]}" || status=$?
+  systemctl mask --quiet --runtime "${OVN_UNITS[@]}" 2>/dev/null || return # It warns that the units do not exist yet.
+  apt_install "$@" || status=$?
   systemctl unmask --quiet --runtime "${OVN_UNITS[@]}"
   [ $status != 0 ] || systemctl disable --quiet "${OVN_UNITS[@]}"
   return $status
 }
 
-missing_programs() {
-  local program
-  for program in "${PROGRAMS[@]}"; do
-    has "$program" || printf '%s ' "$program"
+# ensure_programs PROGRAM:PACKAGE...: install the packages of the missing programs, or print the command and fail.
+ensure_programs() {
+  local entry packages=()
+  for entry in "$@"; do
+    has "${entry%:*}" || packages+=("${entry#*:}")
   done
+  [ ${#packages[@]} -gt 0 ] || return 0
+  if can_install; then
+    say "installing ${packages[*]}"
+    install_packages "${packages[@]}" && return
+  fi
+  say "system packages are missing (\`make test\` and \`make scenarios\` do not need them) -> run"
+  echo "  sudo apt-get install -y --no-install-recommends ${packages[*]}" >&2
+  return 1
 }
 
-# A Python 3.11 or newer that can make a venv. Distributions build theirs with optimisation, pyenv does not by default:
-# the simulator then takes a third more time.
+ensure_test_programs() {
+  local programs=("${OVN_PROGRAMS[@]}" "${TEST_PROGRAMS[@]}")
+  has chromium-browser || has google-chrome || programs+=(chromium:chromium)
+  has micromamba || programs+=(kubectl:kubernetes-client) # With micromamba, ci/kubernetes.sh provides a newer kubectl.
+  ensure_programs "${programs[@]}" || [ "${OVN_ALLOW_SKIPS:-}" = 1 ]
+}
+
+# Print the path of a Python 3.11 or newer that can create a venv. Prefer the distribution's build, because pyenv
+# builds are not optimized by default and run the simulator about a third slower.
 find_python() {
   local name
   for name in ${PYTHON:+"$PYTHON"} /usr/bin/python3 python3 python3.14 python3.13 python3.12 python3.11; do
@@ -75,42 +88,42 @@ find_python() {
   return 1
 }
 
-stamp() { echo ".make/venv-$( (pwd && cat pyproject.toml) | sha256sum | cut -c1-16)"; }
-
-venv_is_ready() { [ -e "$(stamp)" ] && .venv/bin/python -c '' 2>/dev/null; }
-
-see_to_packages() {
-  local missing line=()
-  missing=$(missing_programs)
-  venv_is_ready || find_python >/dev/null || line+=(python3-venv)
-  [ -z "$missing" ] || line+=("${PACKAGES[@]}")
-  [ ${#line[@]} -gt 0 ] || return 0
-  if is_root && has apt-get; then
-    say "installing ${line[*]}"
-    [ "${line[0]}" != python3-venv ] || apt_install python3-venv || return 0
-    [ -z "$missing" ] || install_ovn || say "that did not work; tests on real ovsdb-server will be skipped"
-    return 0
+# ensure_venv DIRECTORY PIP_ARGUMENT...
+ensure_venv() {
+  local directory=$1 python inputs
+  shift
+  inputs=$(pwd && cat pyproject.toml ci/constraints.txt ci/requirements-nightly.txt)
+  if [ "$(cat "$directory/.inputs" 2>/dev/null)" = "$inputs" ] && "$directory/bin/python" -c '' 2>/dev/null; then
+    return
   fi
-  [ -z "$missing" ] || say "not found: ${missing% }; tests on real ovsdb-server will be skipped"
-  say "to install what is missing, type"
-  echo "  sudo apt-get install -y --no-install-recommends ${line[*]}" >&2
-}
-
-make_venv() {
-  local python
-  ! venv_is_ready || return 0
+  if ! find_python >/dev/null && can_install; then
+    say "installing python3-venv"
+    apt_install python3-venv || true
+  fi
   if ! python=$(find_python); then
-    say "can't go on without a Python 3.11 or newer that has the venv module"
+    say "no usable Python found (3.11 or newer with the venv module is required) -> sudo apt-get install python3-venv"
     exit 1
   fi
-  say "making .venv with $("$python" --version)"
-  rm -f .make/venv-*
-  .venv/bin/python -m pip --version >/dev/null 2>&1 || "$python" -m venv --clear .venv # also one that was cut off
-  .venv/bin/python -m pip install --quiet --disable-pip-version-check --no-compile -e '.[test,dev]'
-  .venv/bin/python -m compileall -qq -j 0 .venv/lib >/dev/null || true # pip has one processor for it, this has all
-  mkdir -p .make
-  touch "$(stamp)"
+  say "[1/3] creating $directory with $("$python" --version)"
+  rm -f "$directory/.inputs"
+  # An interrupted run can leave a directory without a working pip.
+  "$directory/bin/python" -m pip --version >/dev/null 2>&1 || "$python" -m venv --clear "$directory"
+  say "[2/3] installing the Python packages"
+  with_progress .make/pip.log '^(Collecting [A-Za-z0-9._-]+|Installing collected packages)' \
+    "$directory/bin/python" -u -m pip install --disable-pip-version-check --no-compile -c ci/constraints.txt "$@"
+  say "[3/3] compiling them to bytecode"
+  "$directory/bin/python" -m compileall -qq -j 0 "$directory/lib" >/dev/null || true # Unlike pip, this uses all cores.
+  printf '%s\n' "$inputs" >"$directory/.inputs"
 }
 
-see_to_packages
-make_venv
+mode=${1:-ovn}
+if [[ ! $mode =~ ^(venv|ovn|tests|libraries)$ ]]; then
+  say "unknown mode $mode -> use venv, ovn, tests or libraries"
+  exit 2
+fi
+ensure_venv .venv -e '.[test,dev]'
+case $mode in
+  ovn) ensure_programs "${OVN_PROGRAMS[@]}" || true ;;
+  tests) ensure_test_programs ;;
+  libraries) ensure_venv .make/libraries -e '.[test,cluster]' -r ci/requirements-nightly.txt ;;
+esac

@@ -1,12 +1,11 @@
-"""Print the lines that say what ran where and what was a sample, from the reports of pytest runs below a directory."""
+"""Summarize the pytest reports in a directory: tests per backend and sample size. Run as ``python -m ci.summary``."""
 
 import json
 import sys
 from pathlib import Path
 from typing import Any
 
-from sampling import FILE, Counts, words
-
+from ci.sampling import FILE, Counts, describe
 from harness.report.ran_on import Count, merged, summary_line
 
 
@@ -15,7 +14,7 @@ def read(reports: Path, name: str) -> list[dict[str, Any]]:
 
 
 def samples(runs: list[Counts]) -> dict[str, tuple[int, int]]:
-    """The summed counts of several runs."""
+    """Add up the counts of several runs."""
     total: dict[str, tuple[int, int]] = {}
     for run in runs:
         for family, (taken, there) in run.items():
@@ -27,7 +26,7 @@ def samples(runs: list[Counts]) -> dict[str, tuple[int, int]]:
 def main(reports: Path) -> None:
     runs = read(reports, "ran-on.json")
     print(summary_line(merged({name: Count(**count) for name, count in run.items()} for run in runs)))
-    sampled = words(samples(read(reports, FILE)))
+    sampled = describe(samples(read(reports, FILE)))
     if sampled:
         print(sampled)
 

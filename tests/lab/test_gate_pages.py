@@ -6,9 +6,9 @@ import shlex
 
 import pytest
 from support_cli import ROOT, ovnswap
+from support_documented_page import build_page
 from support_lab import needs_kubectl
 from test_gate_programs import RECOVERY, in_a_sandbox
-from test_runbook import seed
 
 from harness.cluster.spec import TODAY, ClusterSpec
 from harness.lab_api import scripts
@@ -49,7 +49,7 @@ def test_a_play_shows_what_comes_behind_a_line_that_fails():
 
 
 def test_a_procedure_among_others_is_played_on_its_own_cluster(tmp_path):
-    (page := tmp_path / "page.md").write_bytes(seed("replace-ovn-central-node.en.md"))
+    (page := tmp_path / "page.md").write_bytes(build_page("english.md").encode())
     assert gated(page, "--verb", "add")["way"] == "played"
     story = gated(page, "--verb", "remove")["stories"][0]
     again = ovnswap(*shlex.split(story["replay"])[1:])
@@ -57,7 +57,7 @@ def test_a_procedure_among_others_is_played_on_its_own_cluster(tmp_path):
 
 
 def test_a_page_that_is_an_example_is_played_on_a_cluster_of_another_size(tmp_path):
-    (page := tmp_path / "page.md").write_bytes(seed("replace-ovn-central-node.en.md"))
+    (page := tmp_path / "page.md").write_bytes(build_page("english.md").encode())
     options = ("--as-is", "--verb", "remove", "--members", "5", "--node", "kube-ovn-control-plane4", "--calm")
     told = ovnswap("rehearse", str(page), *options)
     assert "NODE_IPS=172.18.0.3,172.18.0.4,172.18.0.5,172.18.0.7" in told.stdout

@@ -12,8 +12,9 @@ from xml.etree import ElementTree
 
 import pytest
 from support_cli import complaint, ovnswap
+from support_documented_page import build_page
 from test_lint import IN
-from test_runbook import SCRIPT, seed
+from test_runbook import SCRIPT
 
 from harness.cluster import DATABASES, Versions
 from harness.cluster.spec import ClusterSpec
@@ -181,7 +182,7 @@ def test_an_exported_runbook_without_a_section_is_another_procedure() -> None:
 
 
 def test_the_seed_page_fails_as_it_stands() -> None:
-    subjects = of_file(seed("replace-ovn-central-node.en.md"), "page.md")
+    subjects = of_file(build_page("english.md").encode(), "page.md")
     assert [subject.verb for subject in subjects] == ["remove", "add"]
     found = of_procedure(subjects[0], replace(ONE, runs=2))
     assert found.verdict == FAILED
@@ -334,7 +335,7 @@ def test_other_bad_input_is_one_clear_line(tmp_path: Path) -> None:
 
 
 def test_two_procedures_in_one_file_are_to_be_told_apart(tmp_path: Path) -> None:
-    data = seed("replace-ovn-central-node.md")
+    data = build_page("chinese.md").encode()
     path = tmp_path / "p.md"
     path.write_bytes(data)
     result = ovnswap("gate", str(path))
@@ -372,7 +373,7 @@ def test_a_mistyped_name_of_ours_says_which_there_are() -> None:
 
 def test_the_line_of_one_of_two_procedures_runs_that_one(tmp_path: Path) -> None:
     path = tmp_path / "p.md"
-    path.write_bytes(seed("replace-ovn-central-node.en.md"))
+    path.write_bytes(build_page("english.md").encode())
     options = ("--verb", "add", "--runs", "4", "--jobs", "1", "--replays", "0", "-v")
     told = ovnswap("gate", str(path), *options).stdout.splitlines()
     at = next(index for index, line in enumerate(told) if "replay: ovnswap " in line)

@@ -10,8 +10,9 @@ from pathlib import Path
 
 import pytest
 from support_cli import complaint, ovnswap
+from support_documented_page import PAGES, build_page
 from support_views import healthy
-from test_runbook import PAGES, C, D, plans, seed
+from test_runbook import C, D, plans
 
 from harness import runbook
 from harness.cluster import ClusterView
@@ -193,7 +194,7 @@ def test_every_workload_that_carries_addresses_counts() -> None:
 @pytest.mark.parametrize("page", PAGES)
 def test_the_page_is_found_wanting_where_the_scenarios_break_it(page: str) -> None:
     view = healthy(3, 1).view()
-    out, _ = runbook.read(seed(page), page, view, C)
+    out, _ = runbook.read(build_page(page).encode(), page, view, C)
     rules = [one.rule for one in lint(out, view)]
     assert rules == ["NO-BACKUP", "KICK-HEALTH", "SCALE-EARLY", "STALL", "CLIENTS-AT-ONCE"]
 

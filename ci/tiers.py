@@ -1,0 +1,153 @@
+"""Assign each test to a tier, and run one tier with ``--tier``. The checkout's conftest.py loads this pytest plugin.
+
+The tier depends only on markers, which come from the test's source or from ``tests/tiers.toml``. It never depends on
+timing, on the commit or on the installed programs. A tier deselects the tests that it does not cover, so a skipped test
+is a failure. ``tests/README.md`` describes the tiers.
+"""
+
+from __future__ import annotations
+
+import enum
+import os
+import re
+from collections.abc import Generator
+from pathlib import Path
+
+import pytest
+
+from ci import selection
+from harness.pytest_plugin import backend_of
+
+
+class Tier(enum.Enum):
+    """The first tier that runs a test."""
+
+    FAST = "make test"
+    ALL = "make test-all"
+    NIGHTLY = "make nightly"
+
+
+CHOICES = {"fast": {Tier.FAST}, "rest": {Tier.ALL}, "all": {Tier.FAST, Tier.ALL}, "nightly": set(Tier)}
+"""The values of ``--tier``, and the tests that each one runs."""
+SYSTEM_NEEDS = {
+    "needs_system": "needs a program other than Python, such as kubectl, bubblewrap or Chromium; implied by skipif",
+    "needs_api_server": "needs the Kubernetes programs that ci/kubernetes.sh downloads",
+}
+NIGHTLY_NEEDS = {
+    "needs_compiled": "needs the compiled simulator",
+    "needs_kind": "needs a kind cluster; implied by the kind backend",
+    "needs_libraries": "needs Ansible, Dask, kr8s or lightkube",
+    "needs_old_api_servers": "needs the older API servers or the Go controller from `ci/kubernetes.sh all`",
+    "needs_other_ovs": "needs the OVS releases that ci/ovs-roots.sh downloads; implied by a trixie or sid case",
+}
+MARKERS = {"core": "runs in `make test` although it is slow or sampled", **SYSTEM_NEEDS, **NIGHTLY_NEEDS}
+OTHER_OVS_CASE = re.compile(r"[\[-](trixie|sid)[\]-]")
+"""A parameter that names one of the Debian releases in ci/ovs-roots.sh."""
+ALLOW_SKIPS = "OVN_ALLOW_SKIPS"
+
+SELECTION = pytest.StashKey[selection.Selection]()
+COLLECTED_FILES = pytest.StashKey[set[str]]()
+
+
+def is_simulated_scenario(item: pytest.Item) -> bool:
+    """Return whether the test is in ``scenarios/`` and uses no real server. Such tests are never left out."""
+    return item.nodeid.startswith("scenarios/") and backend_of(item) in (None, "sim")
+
+
+def tier_of(item: pytest.Item) -> Tier:
+    if is_simulated_scenario(item):
+        return Tier.FAST
+    markers = {marker.name for marker in item.iter_markers()}
+    if not markers.isdisjoint(NIGHTLY_NEEDS):
+        return Tier.NIGHTLY
+    if not markers.isdisjoint(SYSTEM_NEEDS) or backend_of(item) == "ovsdb":
+        return Tier.ALL
+    return Tier.FAST if "core" in markers or markers.isdisjoint(("slow", "sampled")) else Tier.ALL
+
+
+def find_stale_entries(config: pytest.Config) -> list[selection.Entry]:
+    """Return the entries that match no test, considering only the files that this run has collected completely."""
+    arguments = [Path(config.invocation_params.dir, name).resolve() for name in config.args if "::" not in name]
+
+    def is_stale(entry: selection.Entry) -> bool:
+        path = config.rootpath.resolve() / entry.file
+        is_requested = any(path.is_relative_to(argument) for argument in arguments)
+        return is_requested and (entry.file in config.stash[COLLECTED_FILES] or not path.is_file())
+
+    if config.getoption("lf", False):  # --last-failed does not collect the tests that passed.
+        return []
+    loaded = config.stash[SELECTION]
+    return [entry for entry in loaded.entries if entry in loaded.unmatched and is_stale(entry)]
+
+
+def fail_if_skipped(report: pytest.TestReport | pytest.CollectReport, config: pytest.Config) -> None:
+    """Turn a skip into a failure if a tier is running."""
+    if not report.skipped or hasattr(report, "wasxfail"):
+        return
+    if config.getoption("tier") is None or os.environ.get(ALLOW_SKIPS) == "1":
+        return
+    reason = report.longrepr[2] if isinstance(report.longrepr, tuple) else str(report.longrepr)
+    report.outcome = "failed"
+    report.longrepr = (
+        f"unexpected skip ({reason.removeprefix('Skipped: ')}) -> install what is missing, give the test a needs_* "
+        f"marker (see tests/README.md), or set {ALLOW_SKIPS}=1"
+    )
+
+
+def pytest_addoption(parser: pytest.Parser) -> None:
+    parser.addoption(
+        "--tier",
+        choices=tuple(CHOICES),
+        help="run the tests of `make test` (fast), `make test-all` (all), the difference between the two (rest) or "
+        "`make nightly`, and treat skips as failures",
+    )
+
+
+def pytest_configure(config: pytest.Config) -> None:
+    for name, description in MARKERS.items():
+        config.addinivalue_line("markers", f"{name}: {description}")
+    config.stash[SELECTION] = loaded = selection.load(config.rootpath)
+    config.stash[COLLECTED_FILES] = set()
+    unknown = sorted({entry.marker for entry in loaded.entries} - {"slow", *MARKERS})
+    if unknown:
+        raise pytest.UsageError(f"{selection.FILE}: unknown marker {unknown[0]} -> use slow, {', '.join(MARKERS)}")
+
+
+def pytest_itemcollected(item: pytest.Item) -> None:
+    item.config.stash[COLLECTED_FILES].add(item.nodeid.partition("::")[0])
+    for marker in item.config.stash[SELECTION].match(item.nodeid):
+        item.add_marker(marker)
+    # The condition's value is ignored, so that every machine selects the same tests.
+    if item.get_closest_marker("skipif"):
+        item.add_marker("needs_system")
+    if backend_of(item) == "kind":
+        item.add_marker("needs_kind")
+    if backend_of(item) == "ovsdb" and OTHER_OVS_CASE.search(item.name):
+        item.add_marker("needs_other_ovs")
+
+
+def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
+    for entry in find_stale_entries(config):
+        # A collection error reaches the user from xdist workers too, unlike an exception.
+        message = f"{entry.marker} entry matches no test: {entry.pattern} -> rename or remove it in {selection.FILE}"
+        config.hook.pytest_collectreport(report=pytest.CollectReport(selection.FILE, "failed", message, []))
+    if config.getoption("tier") is not None:
+        covered = CHOICES[config.getoption("tier")]
+        config.hook.pytest_deselected(items=[item for item in items if tier_of(item) not in covered])
+        items[:] = [item for item in items if tier_of(item) in covered]
+
+
+@pytest.hookimpl(wrapper=True, tryfirst=True)
+def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, pytest.TestReport, pytest.TestReport]:
+    report = yield
+    fail_if_skipped(report, item.config)
+    return report
+
+
+@pytest.hookimpl(wrapper=True, tryfirst=True)
+def pytest_make_collect_report(
+    collector: pytest.Collector,
+) -> Generator[None, pytest.CollectReport, pytest.CollectReport]:
+    report = yield
+    fail_if_skipped(report, collector.config)
+    return report
