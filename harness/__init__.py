@@ -21,7 +21,7 @@ if TYPE_CHECKING:
     from harness.executors.kube import connect as connect_cluster
     from harness.invariants import Monitor
     from harness.procedures.plan import Plan
-    from harness.procedures.plan import load as plan_from_text
+    from harness.procedures.plan_file import plan_from_text
     from harness.procedures.ways_out import diagnose
     from harness.runner import run
     from harness.search.rehearse import Rehearsal, rehearse
@@ -76,7 +76,7 @@ _HOMES = {
     "connect_cluster": "harness.executors.kube:connect",
     "create_cluster": "harness.executors:create",
     "diagnose": "harness.procedures.ways_out",
-    "plan_from_text": "harness.procedures.plan:load",
+    "plan_from_text": "harness.procedures.plan_file",
     "read_cluster": "harness.evidence",
     "rehearse": "harness.search.rehearse",
     "run": "harness.runner",

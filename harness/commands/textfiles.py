@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 import re
 import sys
 from contextlib import nullcontext
@@ -50,19 +49,10 @@ class TextFiles:
 
 
 def saved_plan(text: str) -> str:
-    """``text``, as JSON if it is a plan that was saved as YAML. Raises ValueError if that is damaged."""
-    lines = (line for line in text[:10_000].splitlines() if line and not line.startswith(("#", "%", "---")))
-    if re.match(r"apiVersion: *[\"']?ovnswap/", next(lines, "")) is None:
-        return text
-    import yaml  # takes long to load
+    """Convert a YAML plan to JSON, and return any other text unchanged. Raises ValueError for invalid YAML."""
+    from harness.procedures.plan_file import to_json  # Imported late because most commands do not read plans.
 
-    from harness.evidence.yaml_loader import load
-
-    try:
-        return json.dumps(load(re.sub(r"\n---\s*\Z", "\n", text)))
-    except yaml.YAMLError as error:
-        mark = getattr(error, "problem_mark", None)
-        raise ValueError(f"the YAML text is damaged{f' at line {mark.line + 1}' if mark else ''}") from None
+    return to_json(text)
 
 
 def name_of(path: str) -> str:
