@@ -68,7 +68,7 @@ def history(run: str | None, report: Path | None, form: str | None, path: Path |
 def _list(options: ClusterOptions, form: str | None, path: Path | None) -> None:
     found = {}
     for journal in sorted(state_directory().glob("*/journal.jsonl"), key=lambda one: one.stat().st_mtime)[-SHOWN:]:
-        with suppress(OSError):
+        with suppress(OSError, BadInput):
             if (record := last_record(read(journal)[0], journal, UNTOLD)) is not None:
                 found[record.run_id] = record
     if options.kube_context:

@@ -12,6 +12,7 @@ import yaml
 from fake_kube.objects import Object
 from harness.errors import BadInput
 from harness.evidence.yaml_loader import Loader
+from harness.util.bounded_read import MIB, read_bounded
 
 WORKLOADS = ("Deployment", "StatefulSet", "DaemonSet")
 BINDINGS = ("RoleBinding", "ClusterRoleBinding")
@@ -34,7 +35,8 @@ def objects_at(path: Path) -> list[Object]:
         raise BadInput(f"{path} is a chart", todo=f"helm template --include-crds {path} >all.yaml, and name that")
     below = (one for one in sorted(path.rglob("*")) if one.suffix in (".yaml", ".yml", ".json") and one.is_file())
     files = below if path.is_dir() else [path]
-    found = [one for file in files for one in objects_in(file.read_text(encoding="utf-8", errors="replace"), file)]
+    texts = ((file, read_bounded(file, 64 * MIB, "a manifest").decode(errors="replace")) for file in files)
+    found = [item for file, text in texts for item in objects_in(text, file)]
     if not found:
         raise BadInput(f"{path} has no objects of Kubernetes", todo="name what kubectl would apply")
     return found

@@ -14,6 +14,7 @@ from typing import Any
 
 from harness.errors import BadInput, OvnswapError
 from harness.lab_api.folders import ABOUT, HOST, KUBECONFIG, folders
+from harness.util.bounded_read import MIB, read_bounded
 
 ANSWERS_WITHIN = 10.0
 """Seconds in which a lab that runs must answer."""
@@ -44,7 +45,7 @@ def running(environment: Mapping[str, str]) -> Path:
 def ask(folder: Path, what: str, question: Mapping[str, Any]) -> Any:
     """Ask the lab of ``folder`` one of its own questions. Raises :class:`BadInput` with its answer if it refuses."""
     try:
-        config = json.loads((folder / KUBECONFIG).read_text(encoding="utf-8"))
+        config = json.loads(read_bounded(folder / KUBECONFIG, MIB, "the kubeconfig of a lab"))
         url, token = config["clusters"][0]["cluster"]["server"], config["users"][0]["user"]["token"]
         if not url.startswith(f"https://{HOST}:"):
             raise BadInput(f"{folder} is no lab of this machine", todo="ovnswap lab")

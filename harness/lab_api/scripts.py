@@ -48,6 +48,7 @@ from harness.runbook.source_file import moved as at_home
 from harness.steps import Step
 from harness.tape import Tape
 from harness.util import extras
+from harness.util.bounded_read import read_tail
 
 if TYPE_CHECKING:
     from harness.lab_api.server import ApiServer
@@ -424,7 +425,7 @@ class Stage:
         box.begin()
 
     def printed(self) -> str:
-        return (self.folder / "output").read_text(encoding="utf-8", errors="replace")[-LARGEST:]
+        return read_tail(self.folder / "output", LARGEST)
 
 
 @contextmanager

@@ -5,6 +5,7 @@ It is for people and reports. A run that starts again decides from the cluster, 
 
 from __future__ import annotations
 
+import io
 import json
 import os
 from collections.abc import Callable, Mapping
@@ -14,6 +15,9 @@ from pathlib import Path
 from typing import Any, Protocol
 
 from harness.util import private_files
+from harness.util.bounded_read import MIB, read_bounded
+
+MAX_JOURNAL_BYTES = 256 * MIB
 
 
 class Journal(Protocol):
@@ -94,15 +98,15 @@ class FileJournal:
 
 
 def read(path: Path) -> tuple[list[dict[str, Any]], int]:
-    """The events of a journal of any release, and how many lines are no events because they were cut.
+    """Return the events in a journal of any release, and the number of truncated or invalid lines.
 
-    Raises OSError if it can't be read.
+    Raises OSError if the file cannot be read, and :class:`harness.errors.BadInput` if it is too large.
     """
     events, broken = [], 0
-    for line in path.read_bytes().splitlines():
+    for line in io.BytesIO(read_bounded(path, MAX_JOURNAL_BYTES, "a journal")):
         try:
             event = json.loads(line)
-        except ValueError:
+        except (ValueError, RecursionError):
             event = None
         if isinstance(event, dict) and isinstance(event.get("event"), str):
             events.append(event)

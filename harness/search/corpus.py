@@ -25,6 +25,7 @@ from harness.procedures.plan import Plan, Target
 from harness.procedures.wanted import Wanted
 from harness.rehearsal.case import Case, PlannedFault
 from harness.steps import from_dict
+from harness.util.bounded_read import MIB, read_bounded
 
 FORMAT = 1
 """Rises when a field changes its meaning."""
@@ -101,7 +102,7 @@ def load(directory: Path) -> tuple[Entry, ...]:
 def read(path: Path) -> Entry:
     """One file. Raises :class:`BadInput`."""
     try:
-        data = json.loads(path.read_text(encoding="utf-8"))
+        data = json.loads(read_bounded(path, 16 * MIB, "a corpus entry").decode())
         _known(data, _ENTRY, "an entry")
         if data["format"] != FORMAT:
             raise ValueError(f"format {data['format']!r}; this ovnswap reads {FORMAT}")

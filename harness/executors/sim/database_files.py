@@ -20,6 +20,7 @@ from harness.cluster import Database
 from harness.cluster.addresses import host_of, raft_address
 from harness.cluster.spec import ClusterSpec, DatabaseFile
 from harness.errors import BadInput
+from harness.util.bounded_read import MIB, read_bounded
 
 BEGINS = b"OVSDB "
 TODO = "copy the file from a running member: /etc/origin/ovn/ovnnb_db.db or ovnsb_db.db"
@@ -93,7 +94,7 @@ def rows(found: Sequence[Disk]) -> tuple[str, ...]:
 
 def _content(path: Path) -> bytes:
     try:
-        return path.read_bytes()
+        return read_bounded(path, 1024 * MIB, "a database file in the simulator")
     except OSError as error:
         raise BadInput(f"--from {path}: {error.strerror or error}", todo="name a file that can be read") from None
 
