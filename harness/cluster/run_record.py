@@ -110,14 +110,34 @@ def load(text: str) -> tuple[RunRecord, ...]:
 
 
 def unfinished(records: Iterable[RunRecord]) -> RunRecord | None:
-    """The latest run that has left something to do."""
-    return next((record for record in reversed([*records]) if record.is_open), None)
+    """Return the latest run that can be resumed or rolled back, or None.
+
+    A run can stay open although a later run supersedes it, because plan.sh and earlier releases do not close it.
+    """
+    for record in reversed([*records]):
+        if record.is_open:
+            return record
+        if _supersedes_earlier_runs(record):
+            break
+    return None
+
+
+def _supersedes_earlier_runs(record: RunRecord) -> bool:
+    """Check whether the run completed a membership change, which leaves nothing of earlier runs to finish or undo.
+
+    A removal with ``--mend`` does not count, because it may only kick one of several failed members.
+    """
+    is_change = record.verb in ("add", "replace", "readdress") or (record.verb == "remove" and not record.mend)
+    return is_change and record.state == DONE
 
 
 def put(records: Iterable[RunRecord], new: RunRecord) -> tuple[RunRecord, ...]:
-    """``records`` with ``new`` as the last one, in place of its earlier state. Open runs on the same nodes become
-    ``continued``, also on nodes that a recovery calls gone. A change of members stays open after a recovery from the
-    copy on one of its nodes, and after a repair of its newcomer."""
+    """Return ``records`` with ``new`` at the end, replacing the earlier state of the same run.
+
+    Open runs become ``continued`` if ``new`` completed a membership change, or if it concerns the same nodes, including
+    nodes that a recovery treats as gone. A membership change stays open after a recovery from the copy on one of its
+    nodes, and after a repair of its new node.
+    """
     kept = []
     for record in records:
         if record.run_id == new.run_id:
@@ -126,7 +146,8 @@ def put(records: Iterable[RunRecord], new: RunRecord) -> tuple[RunRecord, ...]:
         if new.verb in ("repair", "recover") and record.verb in ("remove", "add", "replace"):
             nodes &= {record.node} if new.verb == "repair" and record.verb != "add" else set()
         nodes.update(new.gone)
-        taken = record.is_open and not nodes.isdisjoint({record.node, record.spare})
+        is_related = not nodes.isdisjoint({record.node, record.spare})
+        taken = record.is_open and (is_related or _supersedes_earlier_runs(new))
         kept.append(replace(record, state=CONTINUED) if taken else record)
     return (*kept, new)
 

@@ -1,0 +1,50 @@
+"""``resume`` and ``abort --back`` do not act on a run that a later run has superseded."""
+
+from __future__ import annotations
+
+import pytest
+from support_cluster import LEASE, Operators
+
+from harness.cluster import health, run_record
+from harness.cluster.run_record import CONTINUED, DONE, STOPPED, RunRecord
+from harness.errors import ExitCode
+
+MEMBER = "kube-ovn-control-plane3"
+OPEN = RunRecord("1", "add", MEMBER)
+
+
+@pytest.mark.parametrize(
+    ("later", "is_superseded"),
+    [
+        (RunRecord("2", "replace", "a", "b", state=DONE), True),
+        (RunRecord("2", "remove", "a", state=DONE), True),
+        (RunRecord("2", "remove", "a", state=DONE, mend=True), False),
+        (RunRecord("2", "repair", "a", state=DONE), False),
+    ],
+)
+def test_completed_membership_change_supersedes_open_run(later: RunRecord, is_superseded: bool) -> None:
+    assert run_record.unfinished([OPEN, later]) == (None if is_superseded else OPEN)
+    assert (run_record.put([OPEN], later)[0].state == CONTINUED) is is_superseded
+
+
+def test_stopped_run_does_not_supersede_open_run() -> None:
+    assert run_record.put([OPEN], RunRecord("2", "remove", "a", state=STOPPED))[0].is_open
+
+
+@pytest.mark.parametrize(
+    "later",
+    [RunRecord("2", "replace", "a", "b", state=DONE)],
+    ids=["replace"],
+)
+def test_abort_back_keeps_member_added_by_older_run(operators: Operators, later: RunRecord) -> None:
+    """The older run was killed in its last step, so it is open although ``status`` does not show it."""
+    kind, namespace, name = LEASE
+    metadata = {
+        "name": name,
+        "namespace": namespace,
+        "annotations": {run_record.ANNOTATION: run_record.dump([OPEN, later])},
+    }
+    operators.lab.kube.store.create(kind, namespace, {"kind": kind, "metadata": metadata, "spec": {}})
+    result = operators.type("abort", "--back", "--yes", "--no-writes", "--accept-stall")
+    assert result.exit_code == ExitCode.USAGE, result.output
+    assert len(health.all_member_hosts(operators.lab.view())) == 3
