@@ -15,6 +15,7 @@ from harness.cluster.addresses import split_list
 from harness.cluster.database_copy import Look, all_copies, look_around
 from harness.cluster.health import majority
 from harness.cluster.preflight import OK, REFUSED, WARN, Check
+from harness.cluster.saved_fields import REPLICAS
 from harness.diagnosis import plan_checks
 from harness.diagnosis.base import Files
 from harness.diagnosis.conditions import outside, tls
@@ -82,7 +83,7 @@ def repair(
     led = all(view.leader(database) is not None for database in DATABASES)
     monitor = view.workload(MONITOR)
     if led and not found.all and monitor is not None and not monitor.replicas:  # a repair that was cut off
-        left = (AwaitVoter(node.name, node.address), ScaleMonitor(1))
+        left = (AwaitVoter(node.name, node.address), ScaleMonitor(monitor.saved.get(REPLICAS, 1)))
         order = f"both servers on {name} are well; {MONITOR} is stopped, and is started again"
         return Plan("guarded", "repair", None, lookup.target(node), left, order)
     if led and not found.all:
@@ -172,8 +173,8 @@ def _steps(
     foreign = [database for database in found.anew if _other_cluster(view, database, node)]
     told = {database: dict(view.statuses(database)).get(name) for database in DATABASES}
     damaged = [db for db, status in told.items() if status is not None and status.storage not in (None, "ok")]
-    monitor = view.workload(MONITOR)
-    if stops := bool(damaged) and may_run(view):
+    monitor, replicas = view.workload(MONITOR), _original_monitor_replicas(view)
+    if stops := bool(damaged) and may_run(view) and replicas > 0:
         yield ScaleMonitor(0)
     if silent := tuple(db for db in found.anew if db in members and db not in (*foreign, *damaged)):
         yield AwaitReturn(name, host, _names(silent))
@@ -198,8 +199,14 @@ def _steps(
     elif found.anew and not halts and (is_placed or view.central_pod(name) is not None):
         yield RestartPod(name, host, _names(found.anew), down)
     yield AwaitVoter(name, host, down)
-    if stops:
-        yield ScaleMonitor(monitor.replicas if monitor is not None and monitor.replicas else 1)
+    if stops or (monitor is not None and monitor.replicas != replicas):  # An interrupted run may have stopped it.
+        yield ScaleMonitor(replicas)
+
+
+def _original_monitor_replicas(view: ClusterView) -> int:
+    """Return the replicas of kube-ovn-monitor before a repair stopped it, or the default of 1 if it is not listed."""
+    monitor = view.workload(MONITOR)
+    return 1 if monitor is None else monitor.replicas or monitor.saved.get(REPLICAS, 0)
 
 
 def _label_is_own(view: ClusterView) -> bool:
