@@ -9,6 +9,7 @@ by itself. A run is laid to its fault only if
 * the cluster began in trouble, and the same fault does as much there while nobody changes anything; or
 * the fault took or put back a disk, and does as much when the recovery is over; or
 * the fault was automation that came when ovn-central was done, and only its clients were still to be told; or
+* all that is wrong is that another operator paused a rollout which the procedure neither pauses nor resumes; or
 * all that is wrong is that automation kicked while a kick of the procedure was under way.
 
 The cluster at rest has the size that the procedure found or the one that it leaves: the smaller of the two that has at
@@ -25,7 +26,7 @@ from itertools import product
 
 from harness.cluster.faults import PROPERTIES
 from harness.cluster.spec import ClusterSpec
-from harness.invariants.procedure import TOOK_IT
+from harness.invariants.procedure import TOOK_IT, RolloutRestored
 from harness.procedures.plan import Plan
 from harness.procedures.wanted import Wanted, make
 from harness.rehearsal import fault_catalogue, single_run
@@ -87,6 +88,8 @@ class Controls:
             steps = _steps(replace(case, hits=()))
             if trouble.hands is fault_catalogue.OperatorFault.HOLDS:  # the step before the rollout is let go for good
                 settled = [number for number, step in enumerate(steps) if isinstance(step, ResumeRollout)]
+                if not settled and broken_by(summary) == [RolloutRestored.id]:
+                    return f"{hit.trouble} pauses a rollout that the procedure does not use or change"
             else:  # the step that sees ovn-central in order for the last time
                 settled = [number for number, step in enumerate(steps, 1) if isinstance(step, AwaitInOrder)]
             late = (moment.over or hit.step > max(settled, default=len(steps))) and trouble.hands in AFTERWARDS

@@ -1,0 +1,40 @@
+"""Rehearsals do not blame a repair for a rollout that another operator pauses or starts."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+import pytest
+
+from harness.cluster.spec import ClusterSpec
+from harness.procedures.wanted import Wanted
+from harness.rehearsal import single_run
+from harness.rehearsal.case import Case, PlannedFault
+from harness.rehearsal.control_run import Controls
+from harness.rehearsal.single_run import RunSummary, Verdict
+
+NODE = "kube-ovn-control-plane2"
+
+
+def rehearse_repair(fault: str) -> RunSummary:
+    spec = ClusterSpec(spares=1, begin=(("nb-damaged", NODE),))
+    return single_run.run(Case(Wanted("guarded", "repair", NODE), spec, (PlannedFault.parse(fault),)))
+
+
+@pytest.fixture(scope="module")
+def paused() -> RunSummary:
+    return rehearse_repair("3:before:foreign-pause")
+
+
+def test_foreign_pause_during_repair_is_attributed_to_fault(paused: RunSummary) -> None:
+    assert Controls().judged(paused).verdict is Verdict.LAID
+
+
+def test_foreign_pause_does_not_exempt_other_violation(paused: RunSummary) -> None:
+    worse = replace(paused, reasons=(*paused.reasons, "P10: a step is left"))
+    assert Controls().judged(worse).verdict is Verdict.STUCK
+
+
+def test_foreign_pause_does_not_exempt_procedure_that_controls_rollout(paused: RunSummary) -> None:
+    removal = replace(paused.case, wanted=Wanted("guarded", "remove", NODE), spec=ClusterSpec())
+    assert Controls().judged(replace(paused, case=removal)).verdict is Verdict.STUCK
