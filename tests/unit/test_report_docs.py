@@ -18,6 +18,7 @@ from harness.errors import ExitCode
 README = Path(__file__).parents[2] / "README.md"
 REFERENCE = Path(__file__).parents[2] / "docs" / "reference.md"
 LINKS = re.compile(r"\]\((?!http)([^)#]+)")
+CODE_BLOCKS = re.compile(r"(?ms)^```\w*\n(.*?)^```")
 DOCS = Path(__file__).parents[2] / "docs"
 ROOMS = ("[a-z]*/README.md", "harness/*/README.md", "scenarios/corpus/README.md", "tests/*/README.md")
 PAGES = [README, *DOCS.rglob("*.md"), *(page for room in ROOMS for page in ROOT.glob(room))]
@@ -30,7 +31,7 @@ def test_the_picture_shows_what_a_replacement_does_now() -> None:
 def test_the_chinese_readme_shows_the_same_commands_and_links() -> None:
     pages = (README, README.with_name("README.zh.md"))
     texts = [re.sub(r"(?m) +# .*$", "", path.read_text(encoding="utf-8")) for path in pages]  # comments are translated
-    english, chinese = ((re.findall(r"```\n.*?```", text, re.DOTALL), sorted(LINKS.findall(text))) for text in texts)
+    english, chinese = ((CODE_BLOCKS.findall(text), sorted(LINKS.findall(text))) for text in texts)
     assert english[0] == chinese[0]
     assert set(english[1]) - {"README.zh.md"} == set(chinese[1]) - {"README.md"}
     for link in {*english[1], *chinese[1]}:
@@ -81,7 +82,7 @@ def options(found: click.Command) -> set[str]:
 @pytest.mark.parametrize("page", PAGES, ids=lambda page: str(page.relative_to(ROOT)))
 def test_the_commands_of_a_page_have_the_options_that_it_shows(page: Path) -> None:
     text = page.read_text(encoding="utf-8").replace("\\\n", " ")
-    blocks = re.findall(r"(?ms)^```\w*\n(.*?)^```", text)
+    blocks = CODE_BLOCKS.findall(text)
     spans = re.findall(r"`([^`]+)`", re.sub(r"(?ms)^```.*?^```", "", text))
     lines = [*(line for block in blocks for line in block.splitlines()), *(" ".join(span.split()) for span in spans)]
     wrong = []
@@ -95,7 +96,7 @@ def test_the_commands_of_a_page_have_the_options_that_it_shows(page: Path) -> No
 
 
 def test_the_readmes_commands_are_understood() -> None:
-    text = README.read_text(encoding="utf-8").replace("\\\n", " ")
+    text = "".join(CODE_BLOCKS.findall(README.read_text(encoding="utf-8"))).replace("\\\n", " ")
     lines = [line.partition(" #")[0] for line in text.splitlines() if re.match(r"ovnswap \w", line)]
     assert len(lines) >= 8
     for line in lines:
