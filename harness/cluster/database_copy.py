@@ -10,6 +10,7 @@ import re
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import replace
 
+from harness.cluster import health
 from harness.cluster.addresses import host_of, split_list
 from harness.cluster.run_record import RunRecord
 from harness.cluster.view import CENTRAL, DATABASES, ClusterView, Database, DatabaseCopy, Node, NodeFiles
@@ -37,11 +38,16 @@ _SERVER = re.compile(r'([0-9a-f]{4})\("([^"]+)"\)')
 _DATE = re.compile(r"^ (\d{4}-\d\d-\d\d \d\d:\d\d:\d\d)", re.MULTILINE)
 
 
+def _listed_hosts(view: ClusterView) -> set[str]:
+    """Return the addresses in NODE_IPS, in any OVN_DB_IPS and in any server's Raft configuration."""
+    statuses = [status for database in DATABASES for _, status in view.statuses(database)]
+    hosts = {*view.node_ips, *(host_of(entry.address) for status in statuses for entry in status.servers)}
+    return hosts | {host for workload in view.workloads for host in split_list(workload.env.get("OVN_DB_IPS", ""))}
+
+
 def places(view: ClusterView) -> tuple[Node, ...]:
-    """The nodes that may have databases: a look at each may take a pod there, and clusters have many others."""
-    told = [status for database in DATABASES for _, status in view.statuses(database)]
-    hosts = {*view.node_ips, *(host_of(entry.address) for status in told for entry in status.servers)}
-    hosts |= {host for one in view.workloads for host in split_list(one.env.get("OVN_DB_IPS", ""))}
+    """Return the nodes that may have database files. Inspecting all nodes would need a helper pod on each."""
+    hosts = _listed_hosts(view)
     named = {*(node.name for node in view.labelled()), *(pod.node for pod in view.pods_of(CENTRAL))}
     return tuple(node for node in view.nodes if node.address in hosts or node.name in named)
 
@@ -91,14 +97,34 @@ def _on(view: ClusterView, node: Node, files: NodeFiles | None) -> list[Database
     return [replace(copy, node=node.name) for copy in found]
 
 
-def ahead(view: ClusterView, database: Database, copies: Iterable[DatabaseCopy]) -> tuple[DatabaseCopy, ...]:
-    """The copies of servers, running or not, that may have rows which the leader's cluster lacks: nobody may set them
-    aside before somebody has said which cluster counts. The best one is first; () without a leader.
+def is_foreign(view: ClusterView, copy: DatabaseCopy) -> bool:
+    """Check whether ``copy`` is a leftover file from another Kubernetes cluster.
 
-    A copy of the same cluster goes further where the leader has lost its disk and joined again with its old id. A copy
-    of another cluster counts, unless that was made anew from one that goes as far. What a server has founded with an
-    empty disk has one member; it counts once it has more entries than the leader, or any rows if the leader is alone
-    too.
+    None of its member addresses may be known here, and its node must have no role in ovn-central. A running cluster
+    with a single member may have been bootstrapped on an empty disk, so no copy counts as foreign next to it.
+    """
+    pair, holder = view.leader(copy.database), view.node(copy.node)
+    if pair is None or len(pair[1].servers) < 2 or pair[1].cluster_id == copy.cluster_id:
+        return False
+    if not (copy.name and copy.members) or holder is None or holder in places(view):
+        return False
+    known = {*_listed_hosts(view), *(node.address for node in view.nodes)}
+    return known.isdisjoint(host for _, host in copy.members)
+
+
+def is_serving(view: ClusterView) -> bool:
+    """Check whether nb and sb are healthy and their members are exactly the addresses in NODE_IPS."""
+    is_complete = all({*health.member_hosts(view, database)} == {*view.node_ips} for database in DATABASES)
+    return is_complete and not health.all_problems(view)
+
+
+def ahead(view: ClusterView, database: Database, copies: Iterable[DatabaseCopy]) -> tuple[DatabaseCopy, ...]:
+    """Return the copies that may have rows which the leader's cluster lacks, best first; () without a leader.
+
+    No step may set these copies aside until the operator has chosen which data to keep. A copy of the same cluster is
+    ahead if the leader lost its disk and rejoined with its old ID. A copy of another cluster counts unless it is
+    foreign or a recovery has replaced it. A cluster that was bootstrapped on an empty disk has one member. It counts
+    once it has more entries than the leader, or any rows if the leader is alone too.
     """
     copies = [copy for copy in copies if copy.database is database]
     pair = view.leader(database)
@@ -110,6 +136,7 @@ def ahead(view: ClusterView, database: Database, copies: Iterable[DatabaseCopy])
     rest = [copy for copy in copies if copy.members and not copy.is_kept and copy.node not in following]
     same = [copy for copy in rest if copy.cluster_id == led and copy.commit > end]
     other = [copy for copy in rest if copy.cluster_id != led and not was_replaced(copy, copies)]
+    other = [copy for copy in other if not is_foreign(view, copy)]
     least = end if len(pair[1].servers) > 1 else min(end, FIRST_ENTRIES)
     return furthest_first([*same, *(copy for copy in other if len(copy.members) > 1 or copy.index > least)])
 
@@ -147,6 +174,11 @@ def keeping(view: ClusterView, leader: str, node: str) -> str:
     found = view.node(node)
     listed = found is None or found in view.labelled() or found.address in view.node_ips
     return f"--copy {word(leader)}" + ("" if listed else f" --gone {word(node)}")
+
+
+def recover_from(node: str) -> str:
+    """Return the command that rebuilds the databases from the copy on ``node``."""
+    return f"ovnswap plan recover --copy {word(node)}"
 
 
 def how_far(copies: Iterable[DatabaseCopy]) -> str:

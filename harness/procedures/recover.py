@@ -20,6 +20,8 @@ from harness.cluster.database_copy import (
     all_copies,
     furthest_first,
     how_far,
+    is_foreign,
+    is_serving,
     keeping,
     look_around,
     places,
@@ -84,6 +86,9 @@ def recover(view: ClusterView, gone: tuple[str, ...], copy: str, look: Look) -> 
         raise NothingToDo(f"{alone} has a leader: its majority is not lost", todo="ovnswap status")
     if file and not alone and (plan := _from_file(view, whole, copies, asked)):
         return plan
+    foreign = [one for one in copies if one.node == copy and not one.is_kept and is_foreign(view, one)]
+    if foreign and all(view.leader(database) is not None for database in DATABASES):
+        raise _foreign_copy(foreign[0])
     further = {database: held for database in DATABASES if not alone and (held := ahead(view, database, copies))}
     if further and not (copy and any(one.node == copy for one in copies)):  # a slip in the name gives nothing up
         raise _which_counts(view, further)
@@ -132,6 +137,17 @@ def recover(view: ClusterView, gone: tuple[str, ...], copy: str, look: Look) -> 
     plan = _plan(view, lost, chosen, tuple(gone), away, asked, copies, [db for db in further if db in led])
     only = Check("LAST-COPY", WARN, f"{alone} gets the rows of {whole}", "no other copy is given up", evidence=(whole,))
     return replace(plan, checks=(only, *plan.checks)) if alone else plan
+
+
+def _foreign_copy(copy: DatabaseCopy) -> BadInput:
+    """Return the error for a request to replace running databases with files from another Kubernetes cluster."""
+    hosts = ", ".join(host for _, host in copy.members)
+    return BadInput(
+        f"the database files on {copy.node} belong to another Kubernetes cluster",
+        why=f"none of their members is known here: {hosts}",
+        todo=f"keep the running databases; ovnswap plan add {word(copy.node)} sets these files aside. If you do need "
+        f"their data, rename {copy.name} to {copy.name}.aside-1 and pass --copy {word(copy.node)}/{copy.name}.aside-1",
+    )
 
 
 def _from_file(view: ClusterView, name: str, copies: tuple[DatabaseCopy, ...], asked: str) -> Plan | None:
@@ -196,11 +212,14 @@ def _which_counts(view: ClusterView, further: Further) -> BadInput:
             todo=f"stop it now, and keep its rows in a file: {keep}; or, if the other rows count less, build from it: "
             f"--copy {held[0].node}",
         )
+    options = (
+        f"keep the running cluster and set the other copy aside: {keep}",
+        f"rebuild from the data on {held[0].node}: --copy {held[0].node}",
+    )
     return BadInput(
         f"{' and '.join(map(str, further))}: {names} may have rows that the cluster of {leader} lacks",
         why=f"{how_far(held)}; what clients have written since {leader} leads is in its cluster alone",
-        todo=f"build it anew from the data on {held[0].node}: --copy {held[0].node}; "
-        f"or give that up, and keep what {leader} has: {keep}",
+        todo="; or ".join(options if is_serving(view) else reversed(options)),
     )
 
 

@@ -10,7 +10,7 @@ from dataclasses import replace
 from harness import diagnosis
 from harness.cluster import DATABASES, ClusterView, Node, NodeFiles, health, placement
 from harness.cluster.addresses import split_list
-from harness.cluster.database_copy import places
+from harness.cluster.database_copy import places, recover_from
 from harness.cluster.preflight import REFUSED, Check
 from harness.diagnosis import kubectl, lists
 from harness.diagnosis.conditions import between
@@ -149,11 +149,15 @@ class WaysOut:
         return replace(found, todo=f"start {' and '.join(down)} again{gone}")
 
     def _with_last_copy(self, check: Check) -> Check:
-        """The recovery that ``check`` names first is tried: members that are away may have a better copy."""
-        named = re.search(r"ovnswap plan recover --copy (\S+?)[.;]? ", check.todo)
-        made = self._plan(Wanted("guarded", "recover", named[1])) if named else None
-        if isinstance(made, Plan) and made.refusals and made.refusals[0].id == "AWAY":
-            return replace(check, todo=f"{check.todo.partition('. ')[0]}; {made.refusals[0].todo}")
+        """Replace the suggested recovery with its own remediation if unreachable members may have a better copy.
+
+        The rest of the advice stays, because it contains the option that keeps the running data.
+        """
+        for node in self._nodes(check) if check.hosts else ():
+            made = self._plan(Wanted("guarded", "recover", node.name))
+            if isinstance(made, Plan) and made.refusals and made.refusals[0].id == "AWAY":
+                parts = re.split(rf"{re.escape(recover_from(node.name))}(?![\w/-]|\.\w)", check.todo)
+                return replace(check, todo=made.refusals[0].todo.join(parts))
         return check
 
     def _meant(self, check: Check) -> str:

@@ -96,7 +96,7 @@ def refuse_last_copy(executor: Executor, view: ClusterView, node: str, databases
     """Raises :class:`StepFailed` if ``node`` has rows that the leader's cluster lacks."""
     files = cache(executor.files)  # a file may only be newer than the view: so the leader is asked again
     if kept_back(view, files, node, databases) and (seen := kept_back(executor.view(), files, node, databases)):
-        todo = f"see which copy counts: ovnswap plan recover --copy {word(node)}"
+        todo = "run ovnswap status, which shows how to keep the running data and how to recover from this copy"
         raise StepFailed(seen, why="they may be the last copy of the data", todo=todo)
 
 

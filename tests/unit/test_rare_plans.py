@@ -209,7 +209,11 @@ def moved():
     [
         (healthy(3), Check("ALIVE", REFUSED, "", hosts=(AT[B],)), NO_WAY),
         (healthy(3), Check("ALIVE", REFUSED, "", todo=RUNS, hosts=(AT[B],)), RUNS),
-        (healthy(3).kill(B).kill(C), Check("LAST-COPY", REFUSED, "", todo=PUT_BACK), f"start {B} and {C} again"),
+        (
+            healthy(3).kill(B).kill(C),
+            Check("LAST-COPY", REFUSED, "", todo=PUT_BACK, hosts=(AT[A],)),
+            f"start {B} and {C} again",
+        ),
         (moved(), Check("LEADER", REFUSED, ""), "172.18.0.5); if that can't be, nobody has looked"),
     ],
     ids=["no plan helps", "no plan helps a pod that runs", "better copies may come back", "all have moved"],

@@ -6,7 +6,16 @@ from collections.abc import Iterator
 
 from harness.cluster import DATABASES, ClusterView, Database, DatabaseCopy, MemberStatus, health, statements
 from harness.cluster.addresses import host_of
-from harness.cluster.database_copy import ID_DIGITS, LAST_COPY, ahead, all_copies, how_far, keeping
+from harness.cluster.database_copy import (
+    ID_DIGITS,
+    LAST_COPY,
+    ahead,
+    all_copies,
+    how_far,
+    is_serving,
+    keeping,
+    recover_from,
+)
 from harness.cluster.preflight import Check
 from harness.cluster.raft_status import has_no_cluster
 from harness.diagnosis import kubectl, outsiders
@@ -42,11 +51,14 @@ def _last_copy_finding(view: ClusterView, node: str, held: list[DatabaseCopy], f
     apart = {name for db in DATABASES for name, one in view.statuses(db) if health.is_foreign(view, db, one)}
     whole = (name for name in (*others, *dict(view.statuses(databases[0]))) if name not in {node, *apart})
     kept = keeping(view, next(whole, others[0]), node)
-    keep, take = (f"ovnswap plan recover {one}" for one in (kept, f"--copy {word(node)}"))
+    keep, take = f"ovnswap plan recover {kept}", recover_from(node)
     saved = [kubectl.save(view, db, node) for db in databases] if view.unknown and view.central_pod(node) else []
     first = "Save its copy; then" if saved else "Let a plan save its copy, and"
     todo = f"change nothing on {node}. {first} build the databases anew from it: {take}. "
     todo += f"To give up the rows on {node}, and keep what {other} has: {keep}"
+    if is_serving(view):
+        todo = f"decide which data to keep. To keep the running cluster and set the files on {node} aside: {keep}. "
+        todo += f"To replace the running cluster's data with the copy on {node}: {take}"
     why = "a server that lost its disk leads there: whatever clears the files of the other one takes the data away"
     led = [(copy, leaders[copy.database][1]) for copy in held]
     foreign = [copy for copy, one in led if copy.cluster_id != one.cluster_id]

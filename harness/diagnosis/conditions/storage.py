@@ -4,8 +4,10 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator
+from dataclasses import replace
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Fact, Report, health
+from harness.cluster.database_copy import is_foreign
 from harness.cluster.preflight import Check
 from harness.diagnosis import kubectl
 from harness.diagnosis.base import Files, Seen, condition
@@ -166,8 +168,10 @@ def stale_files(view: ClusterView, files: Files) -> Iterator[Check]:
         led = all(view.leader(database) is not None for database in DATABASES)
         there = [db for db in DATABASES if {db.file, db.header} & set(names)]
         away = [one for db in there for one in kubectl.move_away(view, db, node.name)]
+        is_leftover = any(is_foreign(view, replace(copy, node=node.name)) for copy in files[node.name].copies)
+        origin = "; the files belong to another Kubernetes cluster" if is_leftover else ""
         yield Seen(
-            f"{', '.join(names)} on {node.name}, which is no member",
+            f"{', '.join(names)} on {node.name}, which is no member{origin}",
             "a server that starts from them crash-loops, or joins with a dead id",
             f"put them aside before {node.name} runs ovn-central again (ovnswap plan add does it)"
             if led
