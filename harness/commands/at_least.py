@@ -12,7 +12,7 @@ from harness.search.receipt import ALL, EXTENTS, FIRST_ROUND
 at_least_option = click.option(
     "--at-least",
     type=click.Choice((FIRST_ROUND, ALL)),
-    help="End with 7 if less was tried. first-round: each kind of fault at each step.",
+    help="Exit with code 7 if less was tried (1 with --check). first-round means each fault type at each step.",
 )
 
 

@@ -25,6 +25,7 @@ from harness.commands.output import (
 )
 from harness.errors import BadInput, ExitCode
 from harness.procedures.plan import Plan
+from harness.procedures.wanted import make
 from harness.rehearsal import single_run
 from harness.rehearsal.case import Case
 from harness.rehearsal.lab_setup import opened
@@ -32,12 +33,14 @@ from harness.rehearsal.statistics import Tally
 from harness.report import data
 from harness.report.rehearsal import (
     TimeLeft,
+    estimate_lines,
     plans_words,
     progress_line,
     rehearsal_data,
     rehearsal_lines,
 )
 from harness.report.rehearsal_live import RehearsalLive
+from harness.report.rehearsal_plan import step_lines
 from harness.runner.recorder import Recorder
 from harness.search import receipt, rehearse
 from harness.search.rehearse import STORIES, Rehearsal, Request, Show, Watcher, check_targets
@@ -90,8 +93,12 @@ def run(asked: Request, given: RehearseOptions) -> ExitCode:
     watcher = _OnTerminal(asked.until(rehearse.TRIED))
     cases = rehearse.prepare(asked, watcher)
     say(f"on: {asked.where}; {plans_words(cases.total, asked.pairs, asked.schedules)} at {cases.places} places")
+    # Record this first, so that the report has a timeline even if the rehearsal uses up its time budget.
+    baseline = single_run.recorded(asked.case)[1] if given.report is not None else None
     with stopping() as stop:
         with dask_cluster.workers(given.dask) if given.dask else nullcontext() as pool:
+            for line in estimate_lines(replace(asked, pool=pool), cases):
+                say(line)
             found = rehearse.carry_out(replace(asked, pool=pool), digest, cases, stop, watcher)
         stop.limit(asked.until(DRAWN))
         if given.form == "json":
@@ -100,8 +107,10 @@ def run(asked: Request, given: RehearseOptions) -> ExitCode:
             deliver("\n".join(rehearsal_lines(found, details=given.details)), given.path, folds=True)
         tried = receipt.extent_of(len(found.tally.tried), found.cells, found.stopped)
         code = ExitCode.INTERRUPTED if stop.heard else enough(CODES[found.verdict], tried, given.at_least)
+        if code is ExitCode.OK and tried == receipt.LESS:
+            say("note: the exit code is 0 because no run failed; with --at-least first-round, this result exits with 7")
         try:
-            _keep(found, given.report)
+            _keep(found, given.report, baseline)
         except BadInput as error:
             if code is ExitCode.OK:  # a script that waits for the receipt must not go on
                 raise
@@ -174,7 +183,7 @@ def check_nodes(saved: Plan, case: Case) -> None:
 # -- what is kept -----------------------------------------------------------------------------------------------------
 
 
-def _keep(found: Rehearsal, directory: Path | None) -> None:
+def _keep(found: Rehearsal, directory: Path | None, baseline: Recording | None) -> None:
     """Write report, page and receipt; the receipt last, so that it never stands beside an older report."""
     if directory is None:
         return
@@ -193,9 +202,11 @@ def _keep(found: Rehearsal, directory: Path | None) -> None:
     with suppress(Halted), breakable():
         for failing in found.tally.failing[:STORIES] if found.backend == "sim" else ():
             recordings.append(single_run.recorded(failing.shortest.case)[1])
+    with closing(opened(found.case)) as lab:
+        steps = make(found.case.wanted, lab.view(), lab.files).steps
     try:
-        put(directory / "report.txt", "\n".join(rehearsal_lines(found)) + "\n")
-        put(directory / "report.html", render(rehearsal_page(found, recordings)))
+        put(directory / "report.txt", "\n".join([*rehearsal_lines(found), "", *step_lines(found, steps)]) + "\n")
+        put(directory / "report.html", render(rehearsal_page(found, recordings, steps, baseline)))
         put(directory / "receipt.json", data.dump(fields) + "\n")
     except OSError as error:
         raise BadInput(f"can't write to {directory}: {error.strerror}", todo="name another directory") from None

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 import shlex
 import time
 from collections import Counter, deque
@@ -16,8 +15,7 @@ from harness.rehearsal.case import Case
 from harness.rehearsal.single_run import RunSummary, Verdict
 from harness.rehearsal.statistics import Failing, Tally
 from harness.search.receipt import FIRST_ROUND, again_data, extent_of, worst_data
-from harness.search.receipt import SPOKEN as EXTENT
-from harness.search.rehearse import STORIES, Rehearsal, Words, spoken
+from harness.search.rehearse import STORIES, Cases, Rehearsal, Request, Words, spoken
 from harness.util.shell import clean
 
 USUAL = ClusterSpec(members=3, spares=1)
@@ -38,9 +36,9 @@ HEADS = {
     Verdict.UNSAFE: "UNSAFE",
 }
 LONGEST = {
-    "stall": "without an answer to writes",
-    "tolerance 0": "without a server to spare",
-    "no quorum": "without a majority",
+    "stall": "write stall",
+    "tolerance 0": "time with no failure tolerated",
+    "no quorum": "time without quorum",
 }
 """The worst figures, in words."""
 FEW = 3
@@ -103,17 +101,42 @@ def plans_words(total: int, pairs: str, schedules: int) -> str:
     return f"{total:,} runs ({total // schedules:,} {kinds[pairs]} under {schedules} schedules each)"
 
 
+def estimate_lines(asked: Request, cases: Cases) -> list[str]:
+    """Return the number of runs and the expected duration, and how to get a result sooner."""
+    runs, estimate = cases.first(asked.runs).total, cases.estimate
+    basis = f"{estimate.seconds_per_run:.1f} s per run, {estimate.parallel} in parallel"
+    basis += ", on this machine instead of the Dask workers" if asked.pool is not None else ""
+    lines = [f"expected: {runs:,} runs take about {spoken(max(estimate.seconds(runs), 1))} ({basis})"]
+    if asked.budget is not None:
+        return [*lines, f"limit: --time-budget stops the rehearsal after {spoken(asked.budget)}"]
+    if cases.cells < runs and not asked.pairs:
+        first = f"the first round ({cases.cells:,} runs) takes about {spoken(estimate.seconds(cases.cells))}"
+        lines.append(f"sooner: {first}; use --runs {cases.cells} to stop there, or set --time-budget")
+    return lines
+
+
+def _command_for_first_round(found: Rehearsal) -> str:
+    """Return the user's command without its limits, and with the runs that the first round of all faults needs."""
+    words, arguments = iter(shlex.split(found.options.typed)), list[str]()
+    for argument in words:
+        if argument in ("--runs", "--time-budget", "--faults"):
+            next(words, None)
+        else:
+            arguments.append(argument)
+    if not found.pairs:
+        arguments += ["--runs", str(found.cells // max(1, len(found.troubles)) * len(fault_catalogue.FAULTS))]
+    return shlex.join(arguments) if found.options.typed else f"rerun with {shlex.join(arguments) or 'no limit'}"
+
+
 def rehearsal_lines(found: Rehearsal, *, details: bool = True) -> list[str]:
     """The verdict, whether that is enough to go on, and what comes next; each way to fail with the line that runs it
     again; the worst figures. ``details``: also each kind of fault, and what happened."""
     tally = found.tally
     lines, passed = [verdict_line(found)], tally.runs and not tally.bad
     if passed and (gaps := _gaps(found)):
-        runs = found.cells // max(1, len(found.troubles)) * len(fault_catalogue.FAULTS)  # the first round
-        command = re.sub(r" --(?:runs|time-budget|faults)[ =]\S+", "", found.options.typed) or "the same"
-        lines += [f"missing: {gaps}", f"next: {command}{'' if found.pairs else f' --runs {runs}'}"]
+        lines += [f"missing: {gaps}", f"next: {_command_for_first_round(found)}"]
     elif passed:
-        lines += ["enough to go on: every kind of fault was tried at every step that changes something"]
+        lines += ["coverage: every fault type was tried at every step that changes the cluster"]
     for failing in tally.failing[:STORIES]:
         often = f"{_times(failing.count)} ({_by(failing, details=details)})"
         lines += ["", f"{failing.verdict.value}, {often}: {clean(failing.words)}"]
@@ -153,18 +176,18 @@ def _figures(found: Rehearsal, *, details: bool) -> Iterator[str]:
 def _gaps(found: Rehearsal) -> str:
     """Which kinds of faults were not tried at which steps that change something; "" if none is missing."""
     if left := [name for name in fault_catalogue.FAULTS if name not in found.troubles]:
-        return f"{len(left)} of {len(fault_catalogue.FAULTS)} kinds of faults were left out"
+        return f"{len(left)} of {len(fault_catalogue.FAULTS)} fault types were not selected"
     if steps := found.untried:
         all_of_them = len(steps) == len(found.changing)
         few = [f"{step} ({found.changing[step]})" for step in steps] if len(steps) <= FEW else steps
-        named = "each step that changes something" if all_of_them else f"step {', '.join(map(str, few))}"
-        return f"some kinds of faults were not tried at {named}"
+        named = "the steps that change the cluster" if all_of_them else f"step {', '.join(map(str, few))}"
+        return f"some fault types were not tried at {named}"
     return ""
 
 
 def coverage(tally: Tally, cells: int) -> str:
-    """How far each kind of fault was tried at each step."""
-    return f"{len(tally.tried)} of {cells} times a kind of fault at a step"
+    """Return how much of the matrix of steps and fault types was tried."""
+    return f"{len(tally.tried)} of {cells} combinations of step and fault type"
 
 
 class TimeLeft:
@@ -200,7 +223,7 @@ def progress_line(tally: Tally, runs: int, cells: int, seconds: float, left: str
 
 def longest(tally: Tally) -> list[str]:
     """The worst figures so far."""
-    return [f"{worst.seconds:.0f} s {LONGEST[name]}" for name, worst in tally.worst.items()]
+    return [f"{LONGEST[name]} {worst.seconds:.0f} s" for name, worst in tally.worst.items()]
 
 
 def laid_lines(tally: Tally) -> list[str]:
@@ -243,12 +266,12 @@ def verdict_line(found: Rehearsal) -> str:
     of = "" if found.complete and tally.runs == found.total else f"{tally.runs:,} of "
     tried = f"{of}{plans_words(found.total, found.pairs, found.schedules)} tried"
     if extent_of(len(tally.tried), found.cells, found.stopped) == FIRST_ROUND:
-        tried = f"{EXTENT[FIRST_ROUND]} tried ({tried.removesuffix(' tried')})"
+        tried = f"first round complete ({tried})"
     if _gaps(found) and not tally.bad:
-        tried = f"not enough to go on: {tried}"
+        tried = f"incomplete: {tried}"
     laid = tally.verdicts[Verdict.LAID]
-    more = f"; {laid} harm{'s' * (laid == 1)} the cluster without a procedure, too" if laid else ""
-    return f"{head} {tried}, {tally.bad or 'none'} do{'es' * (tally.bad < 2)} harm{more}"
+    more = f"; in {laid} of them, the fault also breaks a cluster without the procedure" if laid else ""
+    return f"{head} {tried}, {tally.bad or 'none'} failed{more}"
 
 
 def table(tally: Tally) -> Iterator[str]:

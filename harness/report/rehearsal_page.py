@@ -5,18 +5,27 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from harness.cluster.recording import Recording
+from harness.rehearsal.fault_catalogue import FAULTS
 from harness.rehearsal.single_run import Verdict
 from harness.report.page import Page, Run, Shown, Table
 from harness.report.rehearsal import LONGEST, SPOKEN, coverage, replay, subject, verdict_line
+from harness.report.rehearsal_plan import HEADS, step_rows
 from harness.report.wording import said
 from harness.search.rehearse import Rehearsal
+from harness.steps import Step
 from harness.util.shell import clean
 
 
-def rehearsal_page(found: Rehearsal, recordings: Sequence[Recording]) -> Page:
-    """The page of ``found``; ``recordings`` show the shortest stories of its first ways to fail."""
+def rehearsal_page(
+    found: Rehearsal, recordings: Sequence[Recording], steps: Sequence[Step] = (), baseline: Recording | None = None
+) -> Page:
+    """Return the HTML report of ``found``.
+
+    ``recordings`` show its first failures. ``steps`` are the rehearsed plan, and ``baseline`` is its fault-free run.
+    """
     tally = found.tally
-    word = "failed" if tally.bad else "passed" if tally.runs and found.complete else "partial"
+    is_whole = found.complete and FAULTS.keys() <= set(found.troubles)
+    word = "failed" if found.verdict == "failed" else "passed" if found.verdict == "passed" and is_whole else "partial"
     facts = [
         ("procedure", found.case.wanted.procedure),
         ("plan's digest", found.digest),
@@ -43,13 +52,17 @@ def rehearsal_page(found: Rehearsal, recordings: Sequence[Recording]) -> Page:
         times = "once" if failing.count == 1 else f"{failing.count} times"
         shown = Shown(recording, found.where, replay(failing.shortest.case, found.options))
         runs.append(Run(f"{failing.verdict.value}: {said(failing.shortest.reasons[0])}", (shown,), f"{times} ({by})"))
+    if baseline is not None:
+        shown = Shown(baseline, "simulated", replay(found.case, found.options))
+        runs.append(Run("The plan without any fault", (shown,)))
+    plan = Table("Steps of the plan", HEADS, tuple(step_rows(found, steps)))
     return Page(
         title=f"{subject(found.case)}, {found.case.wanted.procedure} procedure",
         verdict=word,
         summary=verdict_line(found).removeprefix("verdict: "),
         facts=tuple(facts),
         replay=(found.options.typed or replay(found.case, found.options),),
-        tables=tuple(table for table in (ways, faults) if table.rows),
+        tables=tuple(table for table in (ways, plan, faults) if table.rows),
         runs=tuple(runs),
-        notes=(f"Not everything was tried: {found.stopped}",) if found.stopped else (),
+        notes=(f"The rehearsal stopped early: {found.stopped}",) if found.stopped else (),
     )

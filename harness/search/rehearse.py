@@ -20,7 +20,7 @@ from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput, PlanStale
 from harness.procedures.plan import Plan
 from harness.procedures.wanted import Wanted, make
-from harness.rehearsal import fault_catalogue, single_run
+from harness.rehearsal import fault_catalogue
 from harness.rehearsal.case import Case, Position
 from harness.rehearsal.control_run import Controls
 from harness.rehearsal.fault_catalogue import NamedFault
@@ -30,6 +30,7 @@ from harness.rehearsal.single_run import RunSummary
 from harness.rehearsal.statistics import Tally, cells
 from harness.search import determinism, fault_plans, receipt, shrink, single_faults, worker_pool
 from harness.search.determinism import DeterminismCheck
+from harness.search.estimate import Estimate, estimate_real, estimate_simulated
 from harness.search.single_faults import Place
 from harness.search.worker_pool import WorkerKilled
 from harness.util.signals import Halted, Stop, breakable
@@ -53,7 +54,9 @@ COMPARED = 2.0
 """Seconds that there are at least to compare bad runs that ended as the time was up with what their fault does by
 itself. Until :data:`SHRUNK` that goes before repeated runs and shrinking."""
 TIMED_PAIRS = 3
-"""Pairs that are run first, to tell how long all of them take."""
+"""The number of runs that are timed to estimate the duration of a rehearsal."""
+RUNS_PER_TIMED_RUN = 100
+"""A small rehearsal times fewer runs, so that the estimate costs little compared with the rehearsal."""
 LONGEST_PAIRS = 3600.0
 """Seconds above which a run of all pairs must be given a limit by the user."""
 INTERRUPTED = "interrupted: what was tried until then counts"
@@ -174,6 +177,7 @@ class Cases:
     places: int
     troubles: tuple[str, ...]
     changing: Mapping[int, str]
+    estimate: Estimate = field(default=Estimate(0.0, 1))
 
     @classmethod
     def of(cls, asked: Request, surveyed: Sequence[Place]) -> Cases:
@@ -306,12 +310,14 @@ def prepare(asked: Request, watcher: Watcher) -> Cases:
     and for more pairs than anybody waits for."""
     if asked.backend != "sim":
         asked = replace(asked, troubles=able(asked, watcher))
+    started = time.process_time()
     cases = Cases.of(asked, single_faults.survey(asked.case))
+    cases = replace(cases, estimate=_estimate(asked, cases, time.process_time() - started))
     if asked.backend != "sim":
         there = elsewhere(asked.case, asked.backend).wanted
         cases = replace(cases, each=(replace(case, wanted=there) for case in cases.each))
     if asked.pairs == "all" and asked.backend == "sim":
-        _expect(asked, cases, watcher)
+        _check_limit(asked, cases)
     return cases
 
 
@@ -350,24 +356,25 @@ def carry_out(asked: Request, digest: str, cases: Cases, stop: Stop, watcher: Wa
     )
 
 
-def _expect(asked: Request, cases: Cases, watcher: Watcher) -> None:
-    """Run the first few pairs and say how long all of them will take. Raises :class:`BadInput` if that is too long and
-    the user has set no limit."""
-    began, some = time.process_time(), list(islice(cases.each, TIMED_PAIRS))
-    for case in some:
-        single_run.run(case)
-    each = (time.process_time() - began) / max(1, len(some))
-    wanted = min(asked.runs or cases.total, cases.total)
-    takes = spoken(wanted * each / asked.workers)
-    why = f"{each:.1f} s of CPU a run, as the first {len(some)} took, {asked.workers} at a time"
-    if asked.budget is None and asked.runs is None and wanted * each / asked.workers > LONGEST_PAIRS:
+def _estimate(asked: Request, cases: Cases, survey_seconds: float) -> Estimate:
+    """Estimate the cost of a run. ``survey_seconds`` is the CPU time of the fault-free run that found the cases."""
+    if asked.backend != "sim":
+        return estimate_real(list(islice(cases.each, 1)), asked.workers)
+    timed = min(TIMED_PAIRS, cases.first(asked.runs).total // RUNS_PER_TIMED_RUN)
+    estimate = estimate_simulated(list(islice(cases.each, timed)), asked.workers)
+    return estimate if timed else replace(estimate, seconds_per_run=survey_seconds)
+
+
+def _check_limit(asked: Request, cases: Cases) -> None:
+    """Raise :class:`BadInput` if running all pairs takes too long and the user has not set a limit."""
+    seconds = cases.estimate.seconds(cases.total)
+    if asked.budget is None and asked.runs is None and seconds > LONGEST_PAIRS:
+        why = f"{cases.estimate.seconds_per_run:.1f} s per run, {cases.estimate.parallel} in parallel"
         todo = (
-            "--time-budget 10m or --runs N tries a fair sample of them; --pairs covering tries few that meet much "
+            "run a sample with --time-budget 10m or --runs N, or a covering array with --pairs covering "
             "(in Python: seconds=600, runs=N, pairs='covering')"
         )
-        raise BadInput(f"{cases.total} pairs of faults take about {takes}", why=why, todo=todo)
-    bound = f"; --time-budget ends it after {spoken(asked.budget)}" if asked.budget is not None else ""
-    watcher.say(f"expected: {wanted} runs take about {takes} ({why}){bound}")
+        raise BadInput(f"{cases.total} pairs of faults take about {spoken(seconds)}", why=why, todo=todo)
 
 
 def spoken(seconds: float) -> str:
@@ -405,10 +412,10 @@ def _try(asked: Request, cases: Cases, tally: Tally, sample: determinism.Sample,
             show(tally, time.monotonic() - began)
             if first_round and len(tally.tried) >= cases.cells and not late:
                 first_round = False
-                harm = f"{tally.bad or 'none'} do{'es' * (tally.bad < 2)} harm"
-                watcher.say(f"first round: {receipt.SPOKEN[receipt.FIRST_ROUND]}, {harm} ({tally.runs:,} runs)")
+                tried = "each selected fault type at each step"
+                watcher.say(f"first round: {tried}, {tally.bad or 'none'} failed ({tally.runs:,} runs)")
                 if left := cases.total - tally.runs:
-                    watcher.say(f"the other {left:,} runs go on; Ctrl-C leaves them out, and this answer stays")
+                    watcher.say(f"continuing with the other {left:,} runs; press Ctrl-C to stop and keep this result")
 
         try:
             for summary in worker_pool.run(cases.each, asked.workers, asked.backend, stop, asked.pool, lost):

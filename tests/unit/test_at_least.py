@@ -35,9 +35,10 @@ def test_a_rehearsal_says_that_its_budget_was_too_small(
     result = ovnswap("rehearse", *REMOVE, *budget, *options)
     assert result.exit_code == code, result.output
     first, second = result.stdout.splitlines()[:2]
-    assert first.startswith("verdict: not enough to go on: ")
-    assert first.endswith(" single faults tried, none does harm")
-    assert second == "missing: some kinds of faults were not tried at each step that changes something"
+    assert first.startswith("verdict: incomplete: ")
+    assert first.endswith(" single faults tried, none failed")
+    assert second.startswith("missing: ")
+    assert ("--at-least first-round" in result.stderr) == (code == 0)
     kept = receipt.load((tmp_path / "receipt.json").read_text(), "receipt.json")
     assert kept.tried == receipt.LESS
 
@@ -91,9 +92,9 @@ def test_the_first_round_is_an_answer_and_the_rest_can_be_left(monkeypatch: pyte
     monkeypatch.setattr(RehearsalLive, "show", interrupt)
     result = ovnswap("rehearse", *REMOVE, "--faults", "operator-dies", "--jobs", "1", "--report", str(tmp_path))
     assert result.exit_code == ExitCode.INTERRUPTED, result.output
-    assert f"first round: each kind of fault at each step, none does harm ({CELLS} runs)" in result.stderr
+    assert f"first round: each selected fault type at each step, none failed ({CELLS} runs)" in result.stderr
     first = result.stdout.splitlines()[0]
-    assert first.startswith("verdict: interrupted: not enough to go on: each kind of fault at each step tried (")
+    assert first.startswith("verdict: interrupted: incomplete: first round complete (")
     kept = receipt.load((tmp_path / "receipt.json").read_text(), "receipt.json")
     assert (kept.verdict, kept.tried, kept.lacks(receipt.FIRST_ROUND)) == ("passed", receipt.FIRST_ROUND, "")
     assert kept.lacks() == "not everything was tried (interrupted: what was tried until then counts)"

@@ -114,7 +114,7 @@ def test_each_plan_is_tried_under_several_schedules(
     assert three["runsThereAre"] == 3 * one["runsThereAre"]
     assert (three["schedules"], three["faultPlans"], three["runs"]) == (3, kind, 2)
     assert all(len(name.split(", ")) == faults for name in three["faults"])
-    assert ("expected: 2 runs take about" in results[0].stderr) == (kind == "all pairs")
+    assert "expected: 2 runs take about" in results[0].stderr
 
 
 def test_one_place_tells_its_story_also_when_it_ends_well() -> None:

@@ -191,7 +191,9 @@ def test_a_tally_keeps_what_is_laid_to_the_fault_apart_and_names_it() -> None:
     told = "\n".join(rehearsal_lines(found))
     assert "broken by the fault alone" in told
     assert f"9:during:wipe@{SECOND}" in told
-    assert verdict_line(found).endswith("none does harm; 1 harms the cluster without a procedure, too")
+    assert verdict_line(found).endswith(
+        "none failed; in 1 of them, the fault also breaks a cluster without the procedure"
+    )
     assert rehearsal_data(found)["laidToTheFault"][0]["count"] == 1
     assert receipt.document(REPLACE, "d", tally, 2, 2, "", ["wipe"])["ends"]["laid"] == 1
 
@@ -201,7 +203,9 @@ def test_what_counts_and_what_is_laid_to_the_fault_are_both_told() -> None:
     for reasons in ((GHOST,), ("nb has no leader",)):
         tally.add(controls.judged(summary(f"9:during:wipe@{SECOND}", FaultContext(3, MEMBER), reasons=reasons)))
     found = Rehearsal(REPLACE, "d", "here", Words("x"), tally, 2, 1, 1.0, "", 2)
-    assert verdict_line(found).endswith(" tried, 1 does harm; 1 harms the cluster without a procedure, too")
+    assert verdict_line(found).endswith(
+        " 1 failed; in 1 of them, the fault also breaks a cluster without the procedure"
+    )
 
 
 def test_a_disk_from_before_a_recovery_is_as_bad_after_it() -> None:

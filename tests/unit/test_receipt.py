@@ -68,7 +68,7 @@ def test_a_report_is_written_replaced_and_fits_its_plan(tmp_path: Path) -> None:
         result = ovnswap(*command, "--runs", runs)
         assert result.exit_code == 0, result.stderr
     assert sorted(path.name for path in kept.iterdir()) == ["receipt.json", "report.html", "report.txt"]
-    assert (kept / "report.txt").read_text() == result.stdout
+    assert (kept / "report.txt").read_text().startswith(result.stdout)
     loaded = receipt.load((kept / "receipt.json").read_text(), "receipt.json")
     receipt.fits(loaded, plan())
     assert (loaded.verdict, loaded.partial, loaded.fields["runs"]) == ("passed", "--runs 2", 2)
@@ -76,7 +76,7 @@ def test_a_report_is_written_replaced_and_fits_its_plan(tmp_path: Path) -> None:
     assert "passed: 2 of " in receipt.words(loaded)
     assert "not tried: " in receipt.words(loaded)
     assert 0 < loaded.fields["coverage"]["cellsTried"] <= 2 < loaded.fields["coverage"]["cells"]
-    assert f"missing: {len(FAULTS) - 1} of {len(FAULTS)} kinds of faults were left out" in result.stdout
+    assert f"missing: {len(FAULTS) - 1} of {len(FAULTS)} fault types were not selected" in result.stdout
 
 
 def test_a_report_that_cannot_be_written_is_refused_before_any_run(tmp_path: Path) -> None:

@@ -34,10 +34,10 @@ def test_it_shows_runs_rate_failures_coverage_and_the_worst_figures() -> None:
     for words in (
         "1 of 40, 0.5 a second, 78 s left",
         "1 unsafe",
-        "1 of 20 times a kind of fault at a step",
+        "1 of 20 combinations of step and fault type",
         "S15 1",
-        "31 s without an answer to writes",
-        "5 s without a majority",
+        "write stall 31 s",
+        "time without quorum 5 s",
     ):
         assert words in shown
 

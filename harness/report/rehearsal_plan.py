@@ -1,0 +1,25 @@
+"""The rehearsed plan in reports: its steps, and how far each was tested."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterator, Sequence
+
+from harness.report.text import columns
+from harness.search.rehearse import Rehearsal
+from harness.steps import Step
+from harness.util.shell import clean
+
+HEADS = ("step", "fault types tried", "title")
+
+
+def step_rows(found: Rehearsal, steps: Sequence[Step]) -> Iterator[tuple[str, str, str]]:
+    """Yield the number, the number of fault types that were tried, and the title of each step."""
+    tried = Counter(number for number, _ in found.tally.tried)
+    for number, step in enumerate(steps, start=1):
+        yield str(number), str(tried[number]), clean(step.title)
+
+
+def step_lines(found: Rehearsal, steps: Sequence[Step]) -> list[str]:
+    """Return the steps as a text table."""
+    return list(columns((tuple(head.upper() for head in HEADS), *step_rows(found, steps))))
