@@ -8,19 +8,21 @@ from __future__ import annotations
 
 import json
 import re
-from collections.abc import Iterator, Mapping
-from contextlib import contextmanager
+from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, replace
-from typing import Any
+from functools import wraps
+from typing import Any, TypeVar
 
 from harness.cluster import CENTRAL, Workload, kube_objects
 from harness.cluster.addresses import is_ip
 from harness.cluster.object_names import is_label, is_object_name
+from harness.evidence.field_paths import MissingField, with_paths
 from harness.evidence.sections import Section, Source
 from harness.evidence.tables import NodeRow, PodRow
 from harness.steps.base import MONITOR
 
 Object = Mapping[str, Any]
+T = TypeVar("T")
 
 KINDS = ("Node", "Pod", "Deployment", "DaemonSet", "StatefulSet")
 _WITH_TEMPLATE = ("Deployment", "DaemonSet", "StatefulSet", "ReplicaSet")
@@ -234,29 +236,51 @@ def _split(text: str, line: int) -> Iterator[tuple[int, str, bool]]:
 # -- as the rows that tables give, so that both are combined in the same way -------------------------------------------
 
 
+def _rejects_malformed(read: Callable[[Found], T]) -> Callable[[Found], T]:
+    """Make ``read`` raise :class:`BadInput` for an object with a missing field or a value of the wrong type."""
+
+    @wraps(read)
+    def checked(found: Found) -> T:
+        kind = found.item["kind"]
+        try:
+            try:
+                return read(found)
+            except KeyError:  # Tracking paths needs a copy of the object, so it is only done after a failure.
+                return read(replace(found, item=with_paths(found.item)))
+        except KeyError as error:
+            raise found.source.refused(f"this {kind} lacks the required field {error.args[0]}", todo=_SAVE) from None
+        except (LookupError, TypeError, AttributeError, ValueError, RecursionError):
+            problem = f"this {kind} has a value of another type than kubectl writes, such as text for a number"
+            raise found.source.refused(problem, todo=_SAVE) from None
+
+    return checked
+
+
+@_rejects_malformed
 def as_pod(found: Found) -> PodRow | None:
     """The pod, with times in seconds since 1970; None if it has nothing to do with ovn-central."""
-    with _complete(found) as item:
-        name, spec = str(item["metadata"]["name"]), item["spec"]
-        variables = (e.get("name") for c in spec["containers"] for e in c.get("env") or [])
-        is_ours = (item["metadata"].get("labels") or {}).get("app") in (CENTRAL, MONITOR)
-        if not is_ours and not any(one in ("NODE_IPS", "OVN_DB_IPS") for one in variables):
-            return None
-        container = CENTRAL if name.startswith(f"{CENTRAL}-") else kube_objects.container_with(spec, "OVN_DB_IPS")
-        one = kube_objects.pod(item, container, 0.0)
+    item = found.item
+    name, spec = str(item["metadata"]["name"]), item["spec"]
+    variables = (e.get("name") for c in spec["containers"] for e in c.get("env") or [])
+    is_ours = (item["metadata"].get("labels") or {}).get("app") in (CENTRAL, MONITOR)
+    if not is_ours and not any(one in ("NODE_IPS", "OVN_DB_IPS") for one in variables):
+        return None
+    container = CENTRAL if name.startswith(f"{CENTRAL}-") else kube_objects.container_with(spec, "OVN_DB_IPS")
+    one = kube_objects.pod(item, container, 0.0)
     _check_names(found.source, {"pod": one.name or None, "node": one.node or ""}, one.address)
     return PodRow(found.source, str(item["metadata"].get("namespace", "")), one, None, since_1970=True)
 
 
+@_rejects_malformed
 def as_node(found: Found) -> NodeRow:
     """The node, with all its internal addresses."""
-    with _complete(found) as item:
-        one = kube_objects.node(item, ())
-        internal = [a["address"] for a in item["status"].get("addresses") or [] if a["type"] == "InternalIP"]
-        version = str(item["status"]["nodeInfo"]["kubeletVersion"]).removeprefix("v").split(".")
-        release = int(version[0]), int(version[1])
-        if kube_objects.condition(item, "Ready") is None:
-            raise KeyError("Ready")
+    item = found.item
+    one = kube_objects.node(item, ())
+    internal = [a["address"] for a in item["status"].get("addresses") or [] if a["type"] == "InternalIP"]
+    version = str(item["status"]["nodeInfo"]["kubeletVersion"]).removeprefix("v").split(".")
+    release = int(version[0]), int(version[1])
+    if kube_objects.condition(item, "Ready") is None:
+        raise MissingField("status.conditions[type=Ready]")
     for address in internal or [None]:
         _check_names(found.source, {"node": one.name or None}, address)
     wrong = next((f"{key}={value}" for key, value in one.labels.items() if not is_label(key, str(value))), None)
@@ -265,35 +289,23 @@ def as_node(found: Found) -> NodeRow:
     return NodeRow(found.source, one, True, release, None, tuple(internal))
 
 
+@_rejects_malformed
 def as_workload(found: Found) -> Workload | None:
     """The workload, if it is ovn-central, connects to it or watches it."""
-    with _complete(found) as item:
-        template = item["spec"]["template"]["spec"]
-        name = str(item["metadata"]["name"])
-        has_addresses = any(e["name"] == "OVN_DB_IPS" for c in template["containers"] for e in c.get("env") or [])
-        if name not in (CENTRAL, MONITOR) and not has_addresses:
-            return None
-        container = CENTRAL if name == CENTRAL else kube_objects.container_with(template, "OVN_DB_IPS")
-        one = kube_objects.workload(str(item["kind"]), item, container)
+    item = found.item
+    template = item["spec"]["template"]["spec"]
+    name = str(item["metadata"]["name"])
+    has_addresses = any(e["name"] == "OVN_DB_IPS" for c in template["containers"] for e in c.get("env") or [])
+    if name not in (CENTRAL, MONITOR) and not has_addresses:
+        return None
+    container = CENTRAL if name == CENTRAL else kube_objects.container_with(template, "OVN_DB_IPS")
+    one = kube_objects.workload(str(item["kind"]), item, container)
     _check_names(found.source, {"workload": one.name or None}, None)
     for variable in ("NODE_IPS", "OVN_DB_IPS"):
         wrong = [part for part in one.env.get(variable, "").split(",") if part.strip() and not is_ip(part.strip())]
         if wrong and one.kind != "StatefulSet":
             raise found.source.refused(f"{variable} has {wrong[0]!r}, which is no IP address", todo=_SAVE)
     return one
-
-
-@contextmanager
-def _complete(found: Found) -> Iterator[Object]:
-    """The object, for a block that reads it. Raises :class:`BadInput` if it lacks what every object of its kind has."""
-    kind = found.item["kind"]
-    try:
-        yield found.item
-    except KeyError as error:
-        raise found.source.refused(f"this {kind} has no {error.args[0]!r}, as each has", todo=_SAVE) from None
-    except (LookupError, TypeError, AttributeError, ValueError):
-        seen = f"this {kind} has a value of another type than kubectl writes, such as text for a number"
-        raise found.source.refused(seen, todo=_SAVE) from None
 
 
 def _check_names(source: Source, names: Mapping[str, Any], address: str | None) -> None:

@@ -86,7 +86,9 @@ def test_a_damaged_json_text_is_named_by_line() -> None:
         (lambda items: items[4]["spec"].update(nodeName="ctl-a;reboot"), "'ctl-a;reboot' is no node name"),
         (lambda items: items[4]["status"].update(podIP="10.44.0.21$(id)"), "is no IP address"),
         (lambda items: items[0]["metadata"]["labels"].update({"a": "b c"}), "'a=b c' is no label"),
-        (lambda items: items[4].pop("spec"), "this Pod has no 'spec', as each has"),
+        (lambda items: items[4].pop("spec"), "field spec"),
+        (lambda items: items[7]["spec"]["template"].pop("metadata"), "spec.template.metadata"),
+        (lambda items: items[0]["status"]["addresses"][0].pop("type"), "status.addresses[0].type"),
         (lambda items: items[7]["spec"]["template"]["spec"]["containers"][0]["env"][0].update(value="x"), "NODE_IPS"),
     ],
 )
