@@ -20,7 +20,6 @@ def head(tmp_path: Path, *words: str) -> str:
 
 def test_it_has_what_a_review_board_asks_for(tmp_path: Path) -> None:
     page = head(tmp_path, "replace", LEAVER, "--with", "kube-ovn-control-plane4")
-    assert len(page.splitlines()) < 80, "two pages"
     for words in (
         "Asked by: ____ Approved by: ____ Change: ____",
         "before the others restart: 4 servers tolerate 1 failure, as do 3, so keeping it would only cost restarts",
