@@ -36,7 +36,7 @@ test-rest: venv ## run the part of test-all that `make test` does not run
 nightly: venv ## run everything, with a random seed (SEED=N repeats a run)
 	@ci/check.sh nightly
 
-nightly-%: venv ## run one part: sim, ovsdb, other-ovs, compiled, gate, libraries, api-servers, one-file, lowest or kind
+nightly-%: venv ## run one part of nightly, such as sim, ovsdb or kind (tests/README.md lists all)
 	@ci/check.sh nightly $*
 
 lint: venv ## run ruff and mypy

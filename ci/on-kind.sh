@@ -50,7 +50,7 @@ make_venv() {
   local python=.venv/bin/python
   [ -x $python ] || python=python3
   [ -x $VENV/bin/pytest ] || in_time $python -m venv $VENV || return
-  in_time $VENV/bin/python -m pip install --quiet --disable-pip-version-check -e '.[test,kind]' 2>/dev/null
+  in_time $VENV/bin/python -m pip install --quiet --disable-pip-version-check -c ci/constraints.txt -e '.[test,kind]' 2>/dev/null
 }
 
 down() {

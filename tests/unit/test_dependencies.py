@@ -8,6 +8,9 @@ import tomllib
 from collections.abc import Iterable
 from pathlib import Path
 
+from packaging.requirements import Requirement
+from packaging.utils import canonicalize_name
+
 ROOT = Path(__file__).parents[2]
 PROJECT = tomllib.loads((ROOT / "pyproject.toml").read_text(encoding="utf-8"))["project"]
 
@@ -38,3 +41,17 @@ def test_every_dependency_is_imported() -> None:
     for_clusters = modules(extras["kube"]) | modules(extras["kind"])
     assert modules(PROJECT["dependencies"]) <= ours
     assert for_clusters <= ours | {"pytest_kind"}, "pytest-kind is a plugin: its fixture is used by name"
+
+
+def test_lock_pins_every_dependency_within_its_bounds() -> None:
+    lines = (ROOT / "ci" / "constraints.txt").read_text(encoding="utf-8").splitlines()
+    pins = [Requirement(line) for line in lines if not line.startswith("#")]  # This rejects options such as an index.
+    assert [pin.name for pin in pins if pin.url] == []
+    extras = [text for extra in PROJECT["optional-dependencies"].values() for text in extra]
+    for required in map(Requirement, [*PROJECT["dependencies"], *extras]):
+        if required.name != PROJECT["name"]:
+            versions = [
+                one.version for pin in pins if pin.name == canonicalize_name(required.name) for one in pin.specifier
+            ]
+            assert versions, f"{required} is not locked: run make lock"
+            assert all(version in required.specifier for version in versions), f"{required}: run make lock"

@@ -1,0 +1,68 @@
+name: nightly
+on:
+  schedule: [{cron: "17 2 * * *"}]
+  workflow_dispatch:
+    inputs:
+      seed: {description: "The seed that an earlier run printed (default: random)", required: false}
+permissions: {contents: read}
+env:
+  SEED: ${{ inputs.seed }}
+  SIM_WORKERS: 4
+jobs:
+  part:
+    strategy:
+      fail-fast: false
+      matrix:
+        part: [lint, compiled, gate, sim, ovsdb, other-ovs, libraries, api-servers, one-file, lowest]
+    runs-on: ubuntu-24.04
+    # The tests need Debian's OVS and etcd packages, and privileges for network namespaces and the sandbox.
+    container: {image: "debian:12", options: --privileged --init}
+    timeout-minutes: 350
+    steps:
+      - run: >-
+          apt-get update && apt-get install -y --no-install-recommends bubblewrap ca-certificates g++ git make procps
+          python3-dev python3-venv
+      # The Ubuntu host otherwise restricts the user namespaces that bubblewrap creates.
+      - run: sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
+      - uses: actions/checkout@v7
+      - uses: mamba-org/setup-micromamba@v3
+        with: {init-shell: none}
+      - if: matrix.part == 'api-servers'
+        uses: actions/setup-go@v7
+        with: {go-version: stable, cache: false}
+      - run: make nightly-${{ matrix.part }}
+      - if: always()
+        uses: actions/upload-artifact@v7
+        with: {name: "${{ matrix.part }}", path: .make/reports, include-hidden-files: true, if-no-files-found: ignore}
+  search: # Search for hours with random schedules and faults. A failure prints the command that replays it.
+    runs-on: ubuntu-24.04
+    timeout-minutes: 350
+    steps:
+      - uses: actions/checkout@v7
+      - uses: actions/setup-python@v7
+        with: {python-version: "3.12"}
+      - run: make venv
+      - run: >-
+          .venv/bin/pytest scenarios -n 4 --tier nightly --timeout 0 --ovn-require-backend sim --ovn-report out/search
+          --hypothesis-profile ovn-nightly --hypothesis-seed "${SEED:-$GITHUB_RUN_ID}"
+      - if: always()
+        uses: actions/upload-artifact@v7
+        with: {name: search, path: out}
+  kind:
+    runs-on: ubuntu-24.04 # This image has Docker, kind and kubectl.
+    timeout-minutes: 180
+    env: {LAB_INSTALL: lab} # Set this to kube-ovn to install the real chart.
+    steps:
+      - uses: actions/checkout@v7
+      - uses: actions/setup-python@v7
+        with: {python-version: "3.12"}
+      - run: pip install -c ci/constraints.txt -e '.[test,kind]'
+      - run: ci/lab.sh up
+      - run: pytest scenarios --ovn-backend kind --ovn-require-backend kind --ovn-report out/scenarios
+      - if: always()
+        run: pytest tests/kind tests/conformance/kube --ovn-backend kind --ovn-require-backend kind --ovn-report out/kind
+      - if: always()
+        uses: actions/upload-artifact@v7
+        with: {name: kind, path: out}
+      - if: always()
+        run: ci/lab.sh down

@@ -1,0 +1,38 @@
+name: pull request
+on:
+  pull_request:
+  push:
+    branches: [main]
+permissions: {contents: read}
+jobs:
+  test-all:
+    runs-on: ubuntu-24.04
+    # The tests need Debian's OVS and etcd packages, and privileges for network namespaces and the sandbox.
+    container: {image: "debian:12", options: --privileged --init}
+    timeout-minutes: 90
+    steps:
+      - run: apt-get update && apt-get install -y --no-install-recommends bubblewrap ca-certificates git make procps python3-venv
+      # The Ubuntu host otherwise restricts the user namespaces that bubblewrap creates.
+      - run: sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
+      - uses: actions/checkout@v7
+      - uses: mamba-org/setup-micromamba@v3
+        with: {init-shell: none}
+      - run: make test-all
+        env: {SIM_WORKERS: 4, OVN_REQUIRE: "sim,ovsdb", OVN_KUBERNETES: 1}
+      - if: always()
+        uses: actions/upload-artifact@v7
+        with: {name: test-all, path: .make/reports, include-hidden-files: true}
+  gate: # Gate the built-in procedures.
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@v7
+      - uses: actions/setup-python@v7
+        with: {python-version: "3.12"}
+      - run: make venv
+      - run: >-
+          .venv/bin/ovnswap gate guarded --time-budget 5m --at-least first-round --corpus scenarios/corpus --replays 0
+          --report gate-report -o github
+      - if: always()
+        uses: actions/upload-artifact@v7
+        with: {name: gate, path: gate-report}
