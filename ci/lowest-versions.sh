@@ -68,8 +68,10 @@ check_core() {
 check_test() {
   install test,kind
   local tests=(
-    tests/unit/test_kube_*.py              # kubernetes, urllib3, websocket-client
-    tests/lab/test_lab_kube*.py            # the same, against the lab's API server
+    tests/unit/test_kube_exec.py           # websocket-client
+    tests/unit/test_kube_changes.py        # kubernetes
+    tests/lab/test_kubeconfig_forms.py     # urllib3
+    tests/lab/test_credential_renewal.py   # kubernetes, urllib3
     tests/unit/test_plugin.py              # pytest
     tests/unit/test_strategies.py          # Hypothesis
     tests/unit/test_gate_interrupted.py    # psutil
