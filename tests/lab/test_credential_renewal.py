@@ -8,17 +8,20 @@ from concurrent.futures import ThreadPoolExecutor
 from datetime import UTC, datetime
 from pathlib import Path
 from types import SimpleNamespace
+from typing import Any
 
 import pytest
 
 pytest.importorskip("kubernetes", reason="the package kubernetes is missing: pip install 'ovnswap[kube]'")
 
 from kubernetes import client as kubernetes
+from support_cli import ovnswap
+from support_gateways import LOOPBACK
 from support_kubeconfigs import CONTEXT, NAMESPACE, Setup, prepared
 from support_lab import Lab, opened
 
-from harness.errors import OvnswapError, Refused, StepFailed
-from harness.executors.kube import api, credentials, kubeconfig
+from harness.errors import ExitCode, OvnswapError, Refused, StepFailed
+from harness.executors.kube import api, credentials, executor, kubeconfig
 
 
 @pytest.fixture(scope="module")
@@ -171,3 +174,32 @@ def test_settings_have_no_credential_if_context_impersonates(setup: Setup) -> No
     setup.user["as"] = "viewer"
     store_in_kubeconfig(setup, setup.token("administrator"))
     assert api.connect(None, CONTEXT).settings.auth_settings() == {}
+
+
+@pytest.mark.slow
+def test_apply_survives_token_rotation_and_records_no_credential(
+    lab: Lab, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """The token is rotated before the backup of nb. It is revoked before the backup of sb, which stops the run."""
+    backup = executor.KubernetesExecutor.backup
+    with prepared(lab, tmp_path) as setup:
+        setup.secrets.append("proxy-password")
+        port = setup.gateways.http_proxy("carol:proxy-password")
+        setup.cluster["proxy-url"] = f"http://carol:proxy-password@{LOOPBACK}:{port}"
+        tokens = [setup.token("alice")]
+        store_in_plugin(setup, tokens[0])
+
+        def revoke_and_back_up(*arguments: Any) -> object:
+            setup.revoke(tokens[-1])
+            if len(tokens) == 1:
+                tokens.append(setup.token("alice"))
+                setup.plugin_returns(token=tokens[-1])
+            return backup(*arguments)
+
+        monkeypatch.setattr(executor.KubernetesExecutor, "backup", revoke_and_back_up)
+        cluster = ("--backend", "kube", "--context", CONTEXT, "--allow-cluster", lab.server.identity())
+        result = ovnswap("apply", "remove", lab.cluster.spec.node_names()[2], *cluster, "--yes", "--no-writes")
+        assert result.exit_code in (ExitCode.REFUSED, ExitCode.NEEDS_ATTENTION), result.output
+        records = [path for path in (tmp_path / "state").rglob("*") if path.is_file()]
+        assert {".jsonl", ".backup"} <= {path.suffix for path in records}
+        setup.check_no_secret("".join([result.output, *(path.read_text(errors="replace") for path in records)]))

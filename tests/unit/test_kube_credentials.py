@@ -85,7 +85,7 @@ def test_a_killed_run_leaves_no_key_behind(by_plugin: bool, tmp_path: Path) -> N
 
 
 def test_a_python_for_an_old_glibc_keeps_keys_in_memory_too(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
-    monkeypatch.delattr(os, "memfd_create")
+    monkeypatch.delattr(os, "memfd_create", raising=False)
     monkeypatch.setenv("TMPDIR", str(tmp_path))
     with tls.private_file(b"a key") as name:
         assert Path(name).read_bytes() == b"a key"
