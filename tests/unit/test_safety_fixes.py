@@ -1,0 +1,82 @@
+"""Fast regression tests for safety fixes that otherwise only long random runs would cover."""
+
+from __future__ import annotations
+
+import subprocess
+from collections.abc import Iterator
+from contextlib import closing
+from dataclasses import replace
+
+import pytest
+
+from harness import executors
+from harness.cluster import DATABASES, Database
+from harness.cluster.database_copy import kept_back
+from harness.cluster.faults import Fault, FaultKind
+from harness.cluster.spec import ClusterSpec
+from harness.cluster.statements import answers_leader
+from harness.executor import LabExecutor
+from harness.procedures.wanted import Wanted, make
+from harness.rehearsal.case import Case
+from harness.rehearsal.verdict import Oracle, Verdict
+from harness.report.script import functions
+from harness.steps.repair import refuse_last_copy
+
+SPEC = ClusterSpec(members=3)
+
+
+@pytest.fixture
+def cluster() -> Iterator[LabExecutor]:
+    with closing(executors.create("sim", SPEC)) as lab:
+        yield lab
+
+
+@pytest.mark.parametrize(("available", "waits"), [(2, True), (3, False)])
+def test_script_waits_for_min_ready_seconds_if_deployment_status_lags(available: int, waits: bool) -> None:
+    """Just after a pod becomes Ready, neither readyReplicas nor availableReplicas counts it."""
+    stubs = f"""
+    central() {{ case $1 in *spec.replicas*) echo 3 ;; *) echo {available} ;; esac; }}
+    sleep() {{ echo "$1"; }}
+    """
+    script = functions(["settle"]) + stubs + "settle"
+    result = subprocess.run(["sh", "-c", script], capture_output=True, text=True, check=True, timeout=60)
+    assert result.stdout.split() == (["30"] if waits else [])
+
+
+def test_follower_is_responsive_if_its_connection_has_no_server_id(cluster: LabExecutor) -> None:
+    """A connection that was opened before the server joined keeps the ID 0000."""
+    _, leader = cluster.view().leader(Database.NB)
+    follower = next(entry for entry in leader.servers if entry.nickname != leader.nickname)
+    others = tuple(link for link in leader.connections if link.nickname != follower.nickname)
+    unnamed = tuple(link._replace(nickname="0000") for link in leader.connections if link not in others)
+    assert answers_leader(replace(leader, connections=others + unnamed), follower)
+    assert not answers_leader(replace(leader, connections=others), follower)
+
+
+def test_file_is_not_last_copy_if_it_is_only_newer_than_view(cluster: LabExecutor) -> None:
+    leader, _ = cluster.view().leader(Database.NB)
+    node = next(name for name in SPEC.node_names() if name != leader)
+    cluster.inject(Fault(FaultKind.PAUSE, (node,)))
+    outdated_view = cluster.view()
+    cluster.inject(Fault(FaultKind.RESUME, (node,)))
+    client = cluster.client()
+    client.start()
+    cluster.sleep(20)
+    client.stop()
+    cluster.inject(Fault(FaultKind.CRASH, (node,)))  # Files are read only while their server is down.
+    assert kept_back(outdated_view, cluster.files, node, DATABASES)
+    refuse_last_copy(cluster, outdated_view, node, DATABASES)
+
+
+def test_refused_run_is_stuck_if_followers_only_remember_leader(cluster: LabExecutor) -> None:
+    request = Wanted("guarded", "remove", SPEC.node_names()[2])
+    oracle = Oracle(Case(request, SPEC), cluster)
+    client = cluster.client()
+    client.start()
+    cluster.sleep(10)
+    history = client.stop()
+    leader, _ = cluster.view().leader(Database.NB)
+    cluster.inject(Fault(FaultKind.PAUSE, (leader,)))
+    oracle.ended("refused", "no leader", 0)
+    verdict, reasons = oracle.verdict([True], history, lambda: make(request, cluster.view(), cluster.files))
+    assert verdict is Verdict.STUCK, reasons
