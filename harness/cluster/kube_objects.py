@@ -120,6 +120,7 @@ def workload(kind: str, item: Object, container: str) -> Workload:
         max_surge=surge,
         max_unavailable=unavailable if surge or unavailable else 1,
         managed_by=managers.manager(item["metadata"]),
+        sets_version_compatibility=sets_version_compatibility(container_named(spec["template"]["spec"], container)),
         placing={key: spec["template"]["spec"][key] for key in _PLACING if key in spec["template"]["spec"]},
         saved=saved_fields.read(item["metadata"]),
     )
@@ -138,6 +139,18 @@ def environment(pod_spec: Object, container: str) -> dict[str, str]:
     """The variables with a literal value; variables that refer to something are left out."""
     found = container_named(pod_spec, container).get("env") or []
     return {item["name"]: item.get("value", "") for item in found if "valueFrom" not in item}
+
+
+def sets_version_compatibility(container: Object) -> bool | None:
+    """Return whether OVN_VERSION_COMPATIBILITY has a value in ``container``, or None if the object does not show it.
+
+    The value may come from a ConfigMap or a Secret. Older cluster files also list only a few variables. Every
+    installation defines POD_IP, which those files omit, so its presence shows that the variable was not filtered out.
+    """
+    variables = {item["name"]: item for item in container.get("env") or []}
+    if (variable := variables.get("OVN_VERSION_COMPATIBILITY")) is not None:
+        return None if variable.get("valueFrom") is not None else bool(variable.get("value"))
+    return False if "POD_IP" in variables and not container.get("envFrom") else None
 
 
 def container_with(pod_spec: Object, variable: str) -> str:

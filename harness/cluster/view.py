@@ -267,6 +267,8 @@ class Workload:
     ``unsupported`` is (what it shows that the procedures are not made for, why, what to do), () as a rule; a fourth
     entry is the finding's id, if it is not unsupported-mode.
     ``saved`` holds the previous values of fields that a run has overridden (:mod:`harness.cluster.saved_fields`).
+    ``sets_version_compatibility`` is whether OVN_VERSION_COMPATIBILITY has a value, or None if the input does not show
+    it (see :mod:`harness.cluster.nb_leader`).
     """
 
     kind: str
@@ -288,6 +290,7 @@ class Workload:
     placing: Mapping[str, Any] = field(default_factory=dict)
     unsupported: tuple[str, ...] = ()
     saved: Mapping[str, int] = field(default_factory=dict)
+    sets_version_compatibility: bool | None = None
 
     @property
     def ref(self) -> str:

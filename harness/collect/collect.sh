@@ -73,7 +73,9 @@ within() {
 
 versions() { found=$(kube version -o json) && printf '%s\n' "$found" | tr -d ' \n' && echo; }
 
+# POD_IP marks a file in which OVN_VERSION_COMPATIBILITY would appear if it were defined.
 named=$(printf ' "%s"' NODE_IPS OVN_DB_IPS ENABLE_SSL OVN_CENTRAL_MODE DB_CLUSTER_ADDR DYNAMIC_PEERS \
+  OVN_VERSION_COMPATIBILITY POD_IP \
   Ready MemoryPressure DiskPressure PIDPressure NetworkUnavailable Progressing InternalIP)
 
 # get "KEY KEY..." ARGUMENT...: objects as `-o json` prints them, one a line, but with these keys alone. Variables and
@@ -280,7 +282,7 @@ collect() { # prints the file
   workloads=$(get "$common app.kubernetes.io/managed-by app.kubernetes.io/instance annotations
     argocd.argoproj.io/instance argocd.argoproj.io/tracking-id helm.toolkit.fluxcd.io/name
     kustomize.toolkit.fluxcd.io/name generation replicas paused minReadySeconds template hostNetwork tolerations
-    persistentVolumeClaim strategy updateStrategy rollingUpdate maxSurge maxUnavailable nodeSelector affinity nodeAffinity
+    envFrom persistentVolumeClaim strategy updateStrategy rollingUpdate maxSurge maxUnavailable nodeSelector affinity nodeAffinity
     requiredDuringSchedulingIgnoredDuringExecution nodeSelectorTerms matchExpressions key operator values
     volumeMounts mountPath volumes hostPath path observedGeneration updatedReplicas readyReplicas availableReplicas
     desiredNumberScheduled currentNumberScheduled updatedNumberScheduled numberReady numberAvailable
