@@ -10,7 +10,7 @@ from pathlib import Path
 
 import click
 
-from harness.cluster import ClusterView, NodeFiles
+from harness.cluster import ClusterView, Database, NodeFiles, nb_leader
 from harness.cluster.run_record import DONE, STOPPED, utc_now
 from harness.commands import operate, snapshot
 from harness.commands.operate import check_release
@@ -29,6 +29,7 @@ from harness.report.typed import typed_lines
 from harness.report.wording import margin, short_subject, typed_on
 from harness.runner import Runner
 from harness.steps import Step
+from harness.steps.lines import hand_over, leader_pod
 from harness.util.shell import clean
 
 Look = Callable[[], tuple[ClusterView, Callable[[str], NodeFiles]]]
@@ -169,7 +170,17 @@ class _Walk:
             waits = "" if step.unseen else awaited(step, view, files)
             if not waits:
                 return True
-            say(f"not done yet: {clean(waits)}")
+            for line in (f"not done yet: {clean(waits)}", *_nb_leader_lines(view)):
+                say(line)
+
+
+def _nb_leader_lines(view: ClusterView) -> list[str]:
+    """Return the command that moves the leadership of nb, if a starting pod would not find the current leader."""
+    if (host := nb_leader.unlisted_leader(view)) is None:
+        return []
+    problem = f"{clean(view.name_at(host))} leads nb, and a pod without {host} in NODE_IPS cannot start"
+    command = hand_over(view, leader_pod(view, Database.NB), Database.NB)
+    return [f"  FIRST:     {problem}. Transfer leadership:", f"    {clean(command)}"]
 
 
 def awaited(step: Step, view: ClusterView, files: Callable[[str], NodeFiles]) -> str:
@@ -195,6 +206,7 @@ def step_lines(plan: Plan, number: int, view: ClusterView) -> list[str]:
     problem = step.blocked(view)
     if problem is not None:
         lines.append(f"  NOT YET:   {clean(problem.seen)}" + (f" ({clean(problem.why)})" if problem.why else ""))
+    lines += _nb_leader_lines(view)
     lines += [f"  type{f' on {where}' if where else ''}:"] if commands[0] else []
     lines += [f"    {clean(command)}" for command in commands[0]]
     lines += [f"  done when: {clean(step.done_when(view))}", f"  meanwhile: {worst} more servers may fail"]

@@ -159,8 +159,10 @@ trouble_of() { ask "$1" | { shift; read_raft "${asked:-trouble}" "$@"; }; }
 trouble() (
   for db in nb sb; do
     why=$(trouble_of "$db" "$@")
-    [ -z "$why" ] || { echo "$db: $why"; exit 0; }
+    [ -z "$why" ] || { echo "$db: $why"; break; }
   done
+  keep_nb_listed || exit 0
+  [ -z "$why" ] || exit 0
   keep_together
 )
 in_order() { until_so 300 'nb and sb' trouble "$@"; }
@@ -183,6 +185,32 @@ give_away() {
     >/dev/null 2>&1
 }
 
+# keep_nb_listed: with OVN_VERSION_COMPATIBILITY set, a pod only starts if the
+# leader of nb is in its NODE_IPS. Check the pods that are starting, or else the
+# Deployment. If the leader is missing, transfer leadership, print why and fail
+keep_nb_listed() (
+  rows=$(pods) || no_list "$rows"
+  new=$(ips) && [ -n "$new" ] || no_list 'error: kubectl does not show NODE_IPS'
+  unlisted=$(echo "$rows" | awk -F'|' -v new="$new" '
+    function has(list, ip) { return index("," list ",", "," ip ",") }
+    $7 == "" && $5 == "True" { ready[$2] = $3 }
+    $7 == "" && $5 != "True" && has($8, $3) && has(new, $3) { lists[++n] = $8 }
+    END {
+      if (n == 0) lists[++n] = new
+      for (node in ready) {
+        missing = 0
+        for (i = 1; i <= n; i++) if (has(lists[i], ready[node]) == 0) missing++
+        if (missing) out = out " " node " "; else listed++
+      }
+      if (listed) print out
+    }')
+  [ -n "$unlisted" ] || exit 0
+  boss=$(ask nb | read_raft leader)
+  case $unlisted in *" $boss "*) [ -n "$boss" ] || exit 0 ;; *) exit 0 ;; esac
+  give_away nb "$boss"
+  no_list "$boss leads nb, and is not in NODE_IPS of a starting pod"
+)
+
 # hand_over NODE: let its servers lead nothing; 20 seconds, for it only spares
 # the clients an election
 leads() (
@@ -191,6 +219,7 @@ leads() (
     give_away "$db" "$1"
     echo "$1 leads $db"
   done
+  keep_nb_listed || exit 0
 )
 hand_over() { until_so 20 'another leader' leads "$1" || say '  it may stay'; }
 
@@ -376,6 +405,7 @@ one_at_a_time() (
   exit 3
 )
 unready() (
+  keep_nb_listed || exit 0
   rows=$(pods) || no_list "$rows"
   echo "$rows" |
     awk -F'|' '$2 && $7 == "" && $5 != "True" { print $1 " is not Ready" }'
@@ -440,6 +470,7 @@ roll_last() (
 )
 # wait_voter IP [DOWN...]: until both databases have it as a caught-up voter
 no_voter() (
+  keep_nb_listed || exit 0
   for db in nb sb; do
     ask "$db" | read_raft members | grep -qx "$1" ||
       { echo "it is no member of $db"; exit; }

@@ -12,7 +12,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from functools import cache
 from importlib import resources
 
-from harness.cluster import CENTRAL, ClusterView, Fact
+from harness.cluster import CENTRAL, ClusterView, Fact, nb_leader
 from harness.cluster.run_record import RunRecord
 from harness.procedures.plan import Plan, StepForecast
 from harness.procedures.wanted import Wanted
@@ -59,7 +59,8 @@ def script(
     record += ['record="$record,\\"began\\":\\"$(date -u +%Y-%m-%dT%H:%M:%SZ)\\""']
     record += [f"steps={len(safe)} unsafe=' {' '.join(map(str, unsafe))} ' run=$(date +%Y%m%d-%H%M%S)-$$"]
     typed = calls(plan.steps, view)
-    body = [functions(typed, apart=bool(out_of_reach(plan.steps))), *settings(plan.steps, view), *record]
+    shared = functions(typed, apart=bool(out_of_reach(plan.steps)), nb_listed=nb_leader.is_required_at_start(view))
+    body = [shared, *settings(plan.steps, view), *record]
     body += ["next=${1:-1}", "case $- in *i*) ;; *) trap 'stopped; exit 130' HUP INT TERM ;; esac", ""]
     typed = tuple(f"{word(clean(row.step.title))} {call}" for row, call in zip(rows, typed, strict=True))
     body += _steps(rows, typed, undone(plan.steps, view), times)
@@ -110,10 +111,13 @@ def _typed(step: Step, lines: Sequence[CommandLine], view: ClusterView) -> str:
     return f"typed {word(command)} {word(step.done_when(view))}"
 
 
-def functions(used: Iterable[str], *, apart: bool = True) -> str:
+def functions(used: Iterable[str], *, apart: bool = True, nb_listed: bool = True) -> str:
     """The definitions of all functions that the commands ``used`` need, and no other: people read them. ``apart``:
-    whether two nodes of the plan are out of each other's reach for a while."""
+    whether two nodes of the plan are out of each other's reach for a while. ``nb_listed``: whether a pod needs
+    the leader of nb in its NODE_IPS to start."""
     known = _functions()
+    if not nb_listed:
+        known = {name: text.replace("  keep_nb_listed || exit 0\n", "") for name, text in known.items()}
     if not apart:
         known = {**known, "trouble": known["trouble"].replace("  keep_together\n", "")}
     wanted, left = set[str](), [*ALWAYS, *_called(" ".join(used))]

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from itertools import cycle
 from typing import ClassVar
 
-from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, health
+from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, health, nb_leader
 from harness.cluster.addresses import host_of
 from harness.cluster.health import majority
 from harness.errors import Inconclusive
@@ -50,8 +50,8 @@ def too_far_apart(hosts: Collection[str], apart: tuple[str, ...]) -> bool:
     return len(apart) == 2 and set(hosts) == set(apart)
 
 
-def _give_away(executor: Executor, view: ClusterView, database: Database) -> None:
-    """Ask the leader to hand over, once. If it does not answer, it is asked again at a later look."""
+def request_transfer(executor: Executor, view: ClusterView, database: Database) -> None:
+    """Ask the leader of ``database`` to transfer leadership. A lost response is ignored, because callers poll."""
     if (pair := view.leader(database)) is not None:
         with suppress(Inconclusive):
             executor.move_leadership(database, pair[0])
@@ -60,10 +60,11 @@ def _give_away(executor: Executor, view: ClusterView, database: Database) -> Non
 def hand_over(
     executor: Executor, node: str | None, apart: tuple[str, ...] = (), patience: float = HANDS_OVER_WITHIN
 ) -> None:
-    """Move the leadership away from the server on ``node`` before its process ends, and see that the two ``apart`` do
-    not lead one database each.
+    """Transfer leadership away from the server on ``node`` before it stops.
 
-    A leader that stays costs one election timeout and no safety, so a failure is ignored.
+    OVSDB chooses the new leader, so repeat until the result is acceptable: the two hosts in ``apart`` do not lead one
+    database each, and the next pod will find the leader of nb in its NODE_IPS. A timeout is ignored, because a leader
+    that stays only costs one election timeout.
     """
     giving_way = cycle(apart)  # in turn: the same server could get it back twice
 
@@ -73,10 +74,10 @@ def hand_over(
         leaving = {n.address for n in view.nodes if n.name == node}
         asked = leaving | ({next(giving_way)} if too_far_apart(leaders.values(), apart) else set())
         for database, host in leaders.items():
-            if host in asked:
-                _give_away(executor, view, database)
-        after = leader_hosts(executor.view())
-        led = len(after) == len(DATABASES)
+            if host in asked or (database is Database.NB and nb_leader.unlisted_leader(view, stopping=leaving)):
+                request_transfer(executor, view, database)
+        after = leader_hosts(now := executor.view())
+        led = len(after) == len(DATABASES) and nb_leader.unlisted_leader(now, stopping=leaving) is None
         return led and leaving.isdisjoint(after.values()) and not too_far_apart(after.values(), apart)
 
     if node is None:
@@ -115,7 +116,9 @@ class KeepTogether(Goal):
     def tend(self, executor: Executor, view: ClusterView) -> None:
         leaders = leader_hosts(view)
         if too_far_apart(leaders.values(), (self.leaver, self.newcomer)):
-            _give_away(executor, view, next(database for database, host in leaders.items() if host == self.newcomer))
+            request_transfer(
+                executor, view, next(database for database, host in leaders.items() if host == self.newcomer)
+            )
 
     def pending(self, view: ClusterView) -> str | None:
         leaders = leader_hosts(view)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Fact, Node, Pod, rollout_order
+from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Fact, Node, Pod, nb_leader, rollout_order
 from harness.steps.kubectl_ko import leader_label
 from harness.util.shell import Expression, clean, only_on, word
 
@@ -175,9 +175,11 @@ def roll(view: ClusterView, victim: Pod | None, node: Node | None, newcomer: str
         if (central := view.workload(CENTRAL)) is not None and rollout_order.must_be_chosen(view, central, victim):
             found.append(_cost(view, victim.name, rollout_order.GO_COST))
         found += [hand_over(view, victim.name, database) for database in DATABASES]
+    transfer = _transfer_from_unlisted(view) if node is not None else ""
+    found += [transfer] if transfer else []
     resume, pause = rollout(view, "resume", CENTRAL), rollout(view, "pause", CENTRAL)
     if newcomer and node is not None:
-        return (f"{resume} && {_until_ready(view, node)}; {pause}",)
+        return (*found, f"{resume} && {_until_ready(view, node, transfer)}; {pause}")
     home = view.node(victim.node) if victim is not None and victim.node is not None else None
     if victim is None or victim.node is None or (home is not None and home.ready):  # a dead node's pod does not go
         where = f"-n {word(view.namespace)}"
@@ -189,12 +191,26 @@ def roll(view: ClusterView, victim: Pod | None, node: Node | None, newcomer: str
     else:
         found.append(f"{resume} && sleep 10; {pause}")
     if node is not None:
-        found.append(_until_ready(view, node))
+        found.append(_until_ready(view, node, transfer))
     return tuple(found)
 
 
-def _until_ready(view: ClusterView, node: Node) -> str:
-    """Wait for an ovn-central pod on ``node``, also while there is none yet. ``kubectl wait`` looks at the pods that it
-    has found at first: it must ask again before the rollout goes on (minReadySeconds)."""
+def _transfer_from_unlisted(view: ClusterView) -> str:
+    """Return a command that moves the leadership of nb away from the member that new pods do not list.
+
+    Return "" if there is no such member, or if pods can start without the leader (:mod:`harness.cluster.nb_leader`).
+    """
+    pods = (pod for pod in view.pods_of(CENTRAL) if pod.active and pod.ready and pod.address not in view.node_ips)
+    pod = next(pods, None) if nb_leader.is_required_at_start(view) else None
+    return hand_over(view, pod.name, Database.NB) if pod is not None else ""
+
+
+def _until_ready(view: ClusterView, node: Node, meanwhile: str = "") -> str:
+    """Return a command that waits for a Ready ovn-central pod on ``node``, even if the pod does not exist yet.
+
+    ``kubectl wait`` only watches the pods that exist when it starts, so it is repeated well within minReadySeconds.
+    ``meanwhile`` is a command to run after each unsuccessful attempt.
+    """
     where = f"-n {word(view.namespace)} -l app={CENTRAL} --field-selector spec.nodeName={word(node.name)}"
-    return f"until kubectl wait pod {where} --for=condition=Ready --timeout=10s; do sleep 3; done"
+    retry = f"{meanwhile}; sleep 3" if meanwhile else "sleep 3"
+    return f"until kubectl wait pod {where} --for=condition=Ready --timeout=10s; do {retry}; done"
