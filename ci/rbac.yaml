@@ -1,4 +1,5 @@
 # The least that ovnswap needs, in three parts: look; operate (a procedure); clean (move the files of a node aside).
+# The role ovnswap-logs is optional. It lets a run show the end of the log of a pod that restarts.
 # Kube-OVN's namespace is kube-system here: put another one (cozy-kubeovn) in its place if that is where ovn-central is.
 #
 #   kubectl apply -f ci/rbac.yaml
@@ -109,4 +110,22 @@ metadata:
   name: ovnswap-clean
   namespace: kube-system
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: ovnswap-clean}
+subjects: [{kind: ServiceAccount, name: ovnswap, namespace: kube-system}]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: ovnswap-logs
+  namespace: kube-system
+rules:
+  - apiGroups: [""]
+    resources: [pods/log]
+    verbs: [get]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: ovnswap-logs
+  namespace: kube-system
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: ovnswap-logs}
 subjects: [{kind: ServiceAccount, name: ovnswap, namespace: kube-system}]

@@ -185,6 +185,15 @@ class Executor(Protocol):
         """Remove everything that this executor made. Safe to call twice."""
 
 
+def previous_log(executor: Executor, pod: str, lines: int) -> Reply:
+    """Return the last ``lines`` lines that the previous ovn-central container of ``pod`` logged.
+
+    Executors provide this through an optional ``previous_log`` method. The reply fails if the log is not available.
+    """
+    read: Callable[[str, int], Reply] | None = getattr(executor, "previous_log", None)
+    return read(pod, lines) if read is not None else Reply(1, "this backend does not provide logs")
+
+
 class NodeCommands(Protocol):
     """What a person does to a node, or a runbook; labs with a modelled Kubernetes support it."""
 

@@ -183,6 +183,7 @@ class BaseRuntime(ABC, Generic[M, C]):
         self._clock = clock
         self._by_address: dict[str, M] = {}
         self._late: dict[str, Timer] = {}
+        self._exit_logs: dict[str, list[str]] = {}
 
     def __iter__(self) -> Iterator[M]:
         return iter(self.hosts.values())
@@ -227,7 +228,16 @@ class BaseRuntime(ABC, Generic[M, C]):
     def _begin(self, machine: M, pod: Pod, exited: Callable[[int], None]) -> None:
         self._late.pop(pod.name, None)
         if machine.powered:
-            self.containers[pod.name] = self._container(machine, pod, exited)
+            self.containers[pod.name] = self._container(machine, pod, partial(self._on_exit, pod.name, exited))
+
+    def _on_exit(self, pod: str, exited: Callable[[int], None], code: int) -> None:
+        if (container := self.containers.get(pod)) is not None:
+            self._exit_logs[pod] = container.printed
+        exited(code)
+
+    def previous_log(self, pod: str) -> list[str] | None:
+        """Return the output of the pod's last container that exited, or None if none has exited."""
+        return self._exit_logs.get(pod)
 
     @abstractmethod
     def _container(self, machine: M, pod: Pod, exited: Callable[[int], None]) -> C:

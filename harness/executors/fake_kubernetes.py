@@ -130,6 +130,14 @@ class FakeKubernetes(ClusterExecutor, Generic[R]):
         self._origin = at
         self.began = ZERO.timestamp() + at
 
+    # -- observe ------------------------------------------------------------------------------------------------
+
+    def previous_log(self, pod: str, lines: int) -> Reply:
+        """See :func:`harness.executor.previous_log`."""
+        with self.guard():
+            log = self.machines.previous_log(pod)
+        return Reply(0, "\n".join(log[-lines:])) if log is not None else Reply(1, "previous container not found")
+
     # -- act ----------------------------------------------------------------------------------------------------
 
     def reset_agents(self) -> Reply:

@@ -459,11 +459,14 @@ class ApiServer(Changes):
 
     async def _log(self, request: web.Request, about: Target, wanted: Wanted) -> web.StreamResponse:
         self.objects.get(about.resource, about.namespace, about.name)
+        tail = request.query.get("tailLines", "")
         if wanted.is_true("previous"):
-            raise answers.bad(f'previous terminated container in pod "{about.name}" not found')
+            if (log := self.cluster.machines.previous_log(about.name)) is None:
+                raise answers.bad(f'previous terminated container in pod "{about.name}" not found')
+            first = max(0, len(log) - int(tail)) if tail.isdigit() else 0
+            return web.Response(text="".join(f"{line}\n" for line in log[first:]))
         response = web.StreamResponse(headers={"Content-Type": "text/plain"})
         await response.prepare(request)
-        tail = request.query.get("tailLines", "")
         lines = self._containers.printed(about.name)
         told = max(0, len(lines) - int(tail)) if tail.isdigit() else 0
         try:

@@ -6,7 +6,7 @@ from collections.abc import Callable
 from typing import Any, Concatenate, Generic, ParamSpec, TypeVar
 
 from harness.cluster.faults import FaultKind
-from harness.executor import Capability, Executor, LabExecutor, NodeCommands, Timing
+from harness.executor import Capability, Executor, LabExecutor, NodeCommands, Reply, Timing, previous_log
 
 P = ParamSpec("P")
 T = TypeVar("T")
@@ -86,6 +86,9 @@ class ExecutorWrapper:
     files = _passes(Executor.files)
     rollout_status = _passes(Executor.rollout_status)
     backup = _passes(Executor.backup)
+
+    def previous_log(self, pod: str, lines: int) -> Reply:
+        return previous_log(self.inner, pod, lines)
 
     # -- act ----------------------------------------------------------------------------------------------------
 

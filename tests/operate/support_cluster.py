@@ -19,7 +19,7 @@ from support_door import LabApi, LabJob, in_lab_time
 from harness.cluster import Database
 from harness.commands import operate
 from harness.executor import Reply
-from harness.executors.kube import executor, lease, ovsdb_commands, pod_exec
+from harness.executors.kube import executor, lease, ovsdb_commands, pod_exec, pod_log
 from harness.executors.kube.executor import KubernetesExecutor
 from harness.executors.kube.pod_exec import ExecResult, Verdict
 from harness.executors.sim.executor import SimulatedExecutor
@@ -74,6 +74,7 @@ class Operators:
         in_lab_time(lab, monkeypatch)
         monkeypatch.setattr(executor, "Api", self._connect)
         monkeypatch.setattr(operate, "durations", lambda *_: UNKNOWN)  # a rehearsal before each run would double it
+        monkeypatch.setattr(pod_log, "read_previous", lambda _api, place, lines: lab.previous_log(place.pod, lines))
         for module in (pod_exec, ovsdb_commands):
             monkeypatch.setattr(module, "Job", self._job)
 

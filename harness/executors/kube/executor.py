@@ -22,7 +22,7 @@ from harness.errors import BadInput, StepFailed
 from harness.executor import Capability, Reply, Timing
 from harness.executors.cluster import ROLLING, ClusterExecutor, Look, is_rolling
 from harness.executors.door import PAUSE, Object
-from harness.executors.kube import big_cluster, discovery, lease, ovsdb_commands, permissions
+from harness.executors.kube import big_cluster, discovery, lease, ovsdb_commands, permissions, pod_log
 from harness.executors.kube.api import Api, Objects
 from harness.executors.kube.api import connect as _connect
 from harness.executors.kube.discovery import CENTRAL, Installation
@@ -205,6 +205,11 @@ class KubernetesExecutor(ClusterExecutor):
 
     def status_text(self, database: Database, node: str) -> Reply:
         return self._in(node, lambda at: ovsdb_commands.reply(ovsdb_commands.ask(self.api, at, database).result()))
+
+    def previous_log(self, pod: str, lines: int) -> Reply:
+        """See :func:`harness.executor.previous_log`."""
+        place = Place(self.installation.namespace, pod, self.installation.container)
+        return pod_log.read_previous(self.api, place, lines)
 
     def configuration(self, database: Database, node: str) -> Mapping[str, str]:
         place = self._place(node)

@@ -53,7 +53,9 @@ OPERATE = (
     *_each("create update", "leases", "coordination.k8s.io"),
 )
 CLEAN = (*_each("create delete", "pods"),)
-ROLES = {"observe": OBSERVE, "operate": OPERATE, "clean": CLEAN}
+LOGS = (Need("get", "pods/log"),)
+"""An optional permission. Without it, a run prints a kubectl command in place of the log of a pod that restarts."""
+ROLES = {"observe": OBSERVE, "operate": OPERATE, "clean": CLEAN, "logs": LOGS}
 """The permissions for looking, the further ones that a procedure needs, and the ones for clearing the files of a node
 without a pod."""
 
