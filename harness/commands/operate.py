@@ -46,6 +46,9 @@ PASSING = ("LEADER", "PODS", "ALIVE", "Q-STRICT", "ROLLOUT", "leader-alone", "no
 SETTLES_IN = 90.0
 """Seconds that a resumed run waits until the checks of :data:`PASSING` are over."""
 
+RESTART_BACKOFF = 300.0
+"""The longest restart back-off in seconds. A resumed run waits this much longer for a member that it added."""
+
 ROLES = ("observe", "operate", "clean")
 
 
@@ -143,11 +146,15 @@ class Session:
                 made = plan_anew(wanted, saved, view, files, self.executor.installation.uid)
                 if all(check.id != "LAST-COPY" for check in made.refusals):
                     break
-            passing = made.refusals and all(check.id in PASSING for check in made.refusals)
-            if not passing or self.executor.now() >= deadline:
+            new = view.node(made.new.node) if patience and made.new is not None else None
+            joining = new is not None and plan_checks.is_joining_member_restarting(view, new)
+            backoff = RESTART_BACKOFF if joining and any(check.id == "MEMBER" for check in made.refusals) else 0.0
+            transient = (*PASSING, "MEMBER") if backoff else PASSING
+            passing = made.refusals and all(check.id in transient for check in made.refusals)
+            if not passing or self.executor.now() >= deadline + backoff:
                 return view, made
             if not told:
-                say(f"waiting, for up to {patience:.0f} s: {made.refusals[0].seen}")
+                say(f"waiting, for up to {patience + backoff:.0f} s: {made.refusals[0].seen}")
             told = True
             self.executor.sleep(2.0)
 

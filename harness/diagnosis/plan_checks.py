@@ -5,7 +5,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 
-from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Fact, Node, Pod, health, placement
+from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Fact, Node, Pod, health, nb_leader, placement
 from harness.cluster.addresses import host_of, split_list
 from harness.cluster.preflight import INTEGRITY_CHECK_RELEASES, OK, REFUSED, WARN, Check
 from harness.diagnosis import lists
@@ -264,12 +264,15 @@ def newcomer(view: ClusterView, node: Node, directory_files: tuple[str, ...] | N
         checks.append(Check("NODE", WARN, f"node {node.name} is cordoned", why, f"kubectl uncordon {node.name}"))
     pod = view.central_pod(node.name)  # does not start where NODE_IPS lacks its address; the plan restarts it
     barred = pod is not None and node.address not in split_list(pod.env.get("NODE_IPS", ""))
+    will_return = barred or node.address in nb_leader.blocked_hosts(view)
     for database in DATABASES:
         pair = view.leader(database)
-        dead = node.address not in health.live_hosts(view, database) and not barred
+        dead = node.address not in health.live_hosts(view, database) and not will_return
         if pair is not None and pair[1].entry_at(node.address) and dead:
             seen = f"{database} has a server at {node.address} already, and it is not alive"
             why = "a wiped node joins as a second server there"
+            if is_joining_member_restarting(view, node):
+                why = "an unfinished run added this member, and its pod is restarting"
             checks.append(Check("MEMBER", REFUSED, seen, why, hosts=(node.address,)))
     if (outcast := _outcast(view, node)) is not None:
         checks.append(outcast)
@@ -279,13 +282,19 @@ def newcomer(view: ClusterView, node: Node, directory_files: tuple[str, ...] | N
     return checks or [Check("NODE", OK, f"node {node.name} can come in")]
 
 
+def is_joining_member_restarting(view: ClusterView, node: Node) -> bool:
+    """Return whether an unfinished run added ``node`` and the kubelet is still trying to start its pod."""
+    pods = (pod for pod in nb_leader.starting_pods(view) if pod.node == node.name)
+    return lists.is_held(view) and any(nb_leader.node_ips_of(pod) == view.node_ips for pod in pods)
+
+
 def _outcast(view: ClusterView, node: Node) -> Check | None:
     """LEFT: a newcomer that was a member once, and whose servers have left the cluster or do not run however often they
     start: it was kicked, and its files say so."""
     pod = view.central_pod(node.name)
     if pod is None or not pod.active or not view.knows(Fact.NODE_IPS):
         return None  # without NODE_IPS it is not known whether it was a member: its address may be new
-    if node.address not in split_list(pod.env.get("NODE_IPS", "")):
+    if node.address not in split_list(pod.env.get("NODE_IPS", "")) or pod in nb_leader.blocked_pods(view):
         return None
     away = [db for db in DATABASES if node.address not in health.member_hosts(view, db)]
     reports = {db: view.report(db, node.name) for db in away}

@@ -11,7 +11,19 @@ from dataclasses import replace as changed
 from importlib import import_module
 
 from harness import steps
-from harness.cluster import CENTRAL, DATABASES, ClusterView, Fact, Node, Pod, health, managers, placement, preflight
+from harness.cluster import (
+    CENTRAL,
+    DATABASES,
+    ClusterView,
+    Fact,
+    Node,
+    Pod,
+    health,
+    managers,
+    nb_leader,
+    placement,
+    preflight,
+)
 from harness.cluster.addresses import split_list
 from harness.cluster.health import margin
 from harness.cluster.preflight import Check
@@ -168,8 +180,11 @@ def _changed(view: ClusterView, old: Node | None, new: Node | None, options: Opt
     silent = [node.address for node in (None if alive else old, new) if node is not None]
     best = found(view, after)
     clients = tell_clients(view, after, options)
+    blocked = _blocked_members(view, old)
+    down = tuple(dict.fromkeys([*silent, *sorted(mended), *(node.address for node in blocked)]))
     typed: list[Step] = [
-        steps.AwaitInOrder(tuple(dict.fromkeys([*silent, *sorted(mended)]))),
+        steps.AwaitInOrder(down),
+        *(steps.AwaitVoter(node.name, node.address, down) for node in blocked),
         *map(steps.Backup, DATABASES),
     ]
     typed += _clear_newcomer(view, new) if new is not None else []
@@ -192,6 +207,12 @@ def _changed(view: ClusterView, old: Node | None, new: Node | None, options: Opt
     order = _reason(view, old, new, best)
     plan = Plan("guarded", verb, parties[0], parties[1], (*typed, *clients), order, notes)
     return changed(plan, checks=tuple(_checks(view, old, new, plan, best, options)))
+
+
+def _blocked_members(view: ClusterView, old: Node | None) -> list[Node]:
+    """Return the nodes other than ``old`` whose pod cannot start until the run has moved the leadership of nb."""
+    nodes = map(view.node_at, nb_leader.blocked_hosts(view))
+    return [node for node in nodes if node is not None and node != old]
 
 
 def _reason(view: ClusterView, old: Node | None, new: Node | None, best: Found) -> str:
@@ -225,10 +246,11 @@ def _checks(
 ) -> Iterator[Check]:
     alive = old is not None and _alive(view, old)
     parties = [node for node in (old, new) if node is not None]
-    silent = [node for node in parties if node is new or not alive]
+    silent = [node for node in parties if node is new or not alive] + _blocked_members(view, old)
     lists = [step.addresses for step in plan.steps if isinstance(step, steps.SetEnv) and step.workload == CENTRAL]
     after = lists[-1] if lists else lookup.node_ips(view)
-    if old is not None and not (alive and new is not None):
+    # Blocked members are not live yet. The plan waits for them, so its forecast (Q-PLAN) checks the quorum instead.
+    if old is not None and not (alive and new is not None) and not _blocked_members(view, old):
         yield from plan_checks.quorum(view, (old.address,))
     yield from plan_checks.halfway(view, [node.address for node in parties])
     yield from plan_checks.raft(view, ignore=[node.address for node in silent])

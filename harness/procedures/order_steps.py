@@ -8,7 +8,18 @@ from functools import reduce
 from operator import or_
 
 from harness import steps
-from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Pod, Workload, health, preflight, rollout_order
+from harness.cluster import (
+    CENTRAL,
+    DATABASES,
+    ClusterView,
+    Database,
+    Pod,
+    Workload,
+    health,
+    nb_leader,
+    preflight,
+    rollout_order,
+)
 from harness.cluster.addresses import join_list, split_list
 from harness.diagnosis import plan_checks
 from harness.procedures import lookup
@@ -41,7 +52,8 @@ class Found:
 def found(view: ClusterView, after: tuple[str, ...]) -> Found:
     """The best order that ends with the members ``after``."""
     hosts, first, lists = seen(view, after)
-    down = [host for host in hosts if _is_down(view, host)]
+    returning = {*nb_leader.blocked_hosts(view)} & {*after}  # The plan waits for these first.
+    down = [host for host in hosts if host not in returning and _is_down(view, host)]
     steered = rollout_order.has_deletion_cost(view)
     deletes = plan_checks.version(view, kick_first=True)[0].verdict != preflight.OK
     both = first.nb & first.sb

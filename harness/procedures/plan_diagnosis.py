@@ -9,7 +9,7 @@ from harness import diagnosis
 from harness.cluster import CENTRAL, DATABASES, ClusterView, health, placement
 from harness.cluster.preflight import REFUSED, WARN, Check
 from harness.diagnosis.base import Files
-from harness.diagnosis.conditions import between, tls
+from harness.diagnosis.conditions import between, nb_leader, tls
 from harness.procedures.plan import Plan, StepForecast, Target
 from harness.steps import Label, Unlabel
 from harness.util.shell import word
@@ -45,6 +45,7 @@ def judged(
         checks += tls.tls_switched.found(view)
     checks += [] if forgotten else label_of_others(view, plan)
     checks += between.not_understood.found(view)
+    checks += [replace(check, verdict=WARN) for check in nb_leader.nb_leader_not_listed.found(view)]
     told = replace(plan, checks=(*checks, *(finding.check for finding in found)))
     return told if told.refusals else replace(told, checks=(*told.checks, *lost_majority(plan.forecast(view))))
 

@@ -256,6 +256,16 @@ def knowing(cluster: Cluster, *lists: str) -> Cluster:
     return cluster
 
 
+def without_nb_leader(cluster: Cluster, *, variable_is_set: bool) -> Cluster:
+    """Let A lead nb, and let the pod on C crash-loop with a NODE_IPS that lacks A."""
+    cluster.lead(NB, A).kill(C)
+    cluster.nodes = [replace(node, ready=True) for node in cluster.nodes]
+    pod = cluster.pod_on(C)
+    env = {**pod.env, "NODE_IPS": THREE.partition(",")[2]}
+    cluster.put_pod(pod.name, env=env, ready=False, restarts=5, reason="CrashLoopBackOff")
+    return cluster.put_workload("ovn-central", sets_version_compatibility=variable_is_set)
+
+
 def cordoned(cluster: Cluster, name: str, *tolerations: dict[str, str]) -> Cluster:
     """The node takes no pods but those that tolerate that, as ovn-central does by one of ``tolerations``."""
     cluster.nodes = [replace(node, unschedulable=node.name == name) for node in cluster.nodes]
@@ -320,6 +330,7 @@ BITES: dict[str, Callable[[], Situation]] = {
     "kicked-server": lambda: seen(kicked(healthy(3), C)),
     "starts-anew": lambda: (errors(healthy(3).view(), NB, f"{ANEW} (term 1)", C), {}),
     "ALIVE": lambda: seen(healthy(3).kill(C)),
+    "nb-leader-not-listed": lambda: seen(without_nb_leader(healthy(3), variable_is_set=True)),
     "not-in-node-ips": lambda: seen(astray(healthy(3, 1))),
     "no-connection": lambda: seen(unlinked(healthy(3), B, C)),
     "no-northd": lambda: seen(knowing(healthy(3), THREE[:21], THREE[:21], THREE[11:])),
@@ -386,6 +397,7 @@ LOOK_ALIKES: dict[str, tuple[Callable[[], Situation], str]] = {
     "kicked-server": (lambda: seen(healthy(3).crash(C)), "ALIVE"),
     "starts-anew": (lambda: (errors(healthy(3).view(), NB, "connection refused", C), {}), "ALIVE"),
     "ALIVE": (lambda: seen(healthy(3).lagging(NB, C, 10)), ""),
+    "nb-leader-not-listed": (lambda: seen(without_nb_leader(healthy(3), variable_is_set=False)), "ALIVE"),
     "not-in-node-ips": (
         lambda: seen(astray(healthy(3, 1)).set_env("ovn-central", "NODE_IPS", f"{THREE},172.18.0.6")),
         "kicked-server",

@@ -1,7 +1,17 @@
 """Every condition, by what it is about. Their order here is that of the findings: the most dangerous first."""
 
 from harness.diagnosis.base import Condition
-from harness.diagnosis.conditions import between, installation, majority, nodes, of_plans, outside, storage, tls
+from harness.diagnosis.conditions import (
+    between,
+    installation,
+    majority,
+    nb_leader,
+    nodes,
+    of_plans,
+    outside,
+    storage,
+    tls,
+)
 
 CATALOGUE: tuple[Condition, ...] = (
     *(outside.last_copy, between.changed_since, majority.majority_lost, outside.second_cluster),
@@ -11,7 +21,8 @@ CATALOGUE: tuple[Condition, ...] = (
     *(outside.dropped_database, outside.one_database_only, outside.pending_addition),
     *(tls.tls_off, tls.tls_rotation, tls.tls_switched, majority.no_leader, of_plans.ghost),
     *(nodes.address_changed, nodes.node_object_gone, nodes.dead_and_drained, nodes.node_silent, nodes.no_pod),
-    *(outside.kicked_server, outside.starts_anew, of_plans.silent_member, nodes.not_in_node_ips),
+    *(outside.kicked_server, nb_leader.nb_leader_not_listed),
+    *(outside.starts_anew, of_plans.silent_member, nodes.not_in_node_ips),
     *(majority.no_connection, majority.no_northd, of_plans.HALFWAY, nodes.label, nodes.closed_node),
     *(of_plans.PODS, of_plans.rollout, between.partly_told, between.not_understood, of_plans.DRIFT),
     *(storage.storage_not_asked, storage.stale_files, of_plans.release, installation.ovs_release),
