@@ -201,6 +201,9 @@ class Report:
 
     ``derived``: this server was not asked; its status follows from what its leader says. A leader that was not asked,
     but that another server follows, is ``derived`` too; its servers' lines have no indexes then.
+
+    ``query_failed``: the query did not reach the server, for example because exec was refused. The server's state is
+    unknown, and ``error`` comes from Kubernetes or the network.
     """
 
     node: str
@@ -208,6 +211,7 @@ class Report:
     status: MemberStatus | None
     error: str = ""
     derived: bool = False
+    query_failed: bool = False
 
 
 @dataclass(frozen=True, slots=True)

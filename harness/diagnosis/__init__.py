@@ -7,7 +7,7 @@ from collections.abc import Iterable
 from harness.cluster import ClusterView
 from harness.cluster.preflight import REFUSED, Check
 from harness.diagnosis.base import Condition, Files, Finding
-from harness.diagnosis.conditions import CATALOGUE
+from harness.diagnosis.conditions import CATALOGUE, access
 
 
 def findings(view: ClusterView, files: Files | None = None) -> tuple[Check, ...]:
@@ -16,6 +16,8 @@ def findings(view: ClusterView, files: Files | None = None) -> tuple[Check, ...]
     A finding whose way out is a plan has no advice yet: :func:`harness.procedures.ways_out.diagnose` adds it. ``files``
     are the database directories that were looked at, by node.
     """
+    if (unknown := access.unknown_state(view)) is not None:
+        return (unknown,)  # The other conditions would treat the servers that were not queried as down.
     found = [Finding(condition, check) for condition in CATALOGUE for check in condition.found(view, files)]
     told = [one.check for one in found if not any(other.explains(one.check) for other in found)]
     return tuple(sorted(told, key=lambda check: check.verdict != REFUSED))

@@ -13,8 +13,8 @@ from harness.cluster.addresses import split_list
 from harness.cluster.database_copy import places, recover_from
 from harness.cluster.preflight import REFUSED, Check
 from harness.diagnosis import kubectl, lists
-from harness.diagnosis.conditions import between
-from harness.errors import OvnswapError
+from harness.diagnosis.conditions import access, between
+from harness.errors import OvnswapError, Refused
 from harness.procedures.no_copy import LOOKS
 from harness.procedures.plan import Plan
 from harness.procedures.wanted import Look, Wanted, make
@@ -61,6 +61,8 @@ def needs_way(check: Check) -> bool:
 
 def plan_for(wanted: Wanted, view: ClusterView, look: Look) -> Plan:
     """The plan for what somebody asks, as :func:`make` gives it. What refuses it has its way out, too."""
+    if (unknown := access.unknown_state(view, wanted.gone)) is not None:
+        raise Refused(unknown.seen, why=unknown.why, todo=f"{unknown.todo}: {unknown.commands[0]}")
     plan = make(wanted, view, look)
     if not plan.refusals:
         return plan

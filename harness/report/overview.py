@@ -198,7 +198,9 @@ def _servers(view: ClusterView, database: Database, address: str) -> tuple[tuple
     told = [status for _, status in view.statuses(database) if host_of(status.address) == address]
     sids = tuple(entry.sid4 for entry in entries)
     if not told:
-        return sids, "silent" if sids else ""
+        node = view.node_at(address)
+        report = view.report(database, node.name) if node is not None and node.ready else None
+        return sids, "unknown" if report is not None and report.query_failed else "silent" if sids else ""
     if health.is_foreign(view, database, told[0]):
         return sids, f"other cluster {told[0].nickname}"
     if any(status.is_leader for status in told):

@@ -8,6 +8,7 @@ from dataclasses import replace
 
 from harness.cluster import Database, NodeFiles
 from harness.cluster.preflight import OK, REFUSED, WARN, Check
+from harness.diagnosis.conditions.access import EXEC_FAILED
 from harness.procedures.plan import API_VERSION
 from harness.report import data
 from harness.report.folding import WIDTH
@@ -94,6 +95,8 @@ def database_rows(found: StatusReport) -> Rows:
         counts = str(row.voters), str(row.alive), str(row.quorum)
         tolerates = margin(row.tolerates) if row.leader or row.alive < row.quorum else "NO LEADER"
         tolerates = tolerates if row.term is not None else "unknown"
+        if not row.leader and any(check.id == EXEC_FAILED for check in found.findings):
+            leader, counts, tolerates = "unknown", ("-", "-", "-"), "unknown"
         rows.append((row.name, row.cluster_id, term, leader, *counts, tolerates, lag))
     return tuple(rows)
 

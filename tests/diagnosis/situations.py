@@ -214,6 +214,12 @@ def errors(view: ClusterView, database: Database, words: str, *names: str) -> Cl
     return replace(view, reports=tuple(reports))
 
 
+def exec_denied(view: ClusterView) -> ClusterView:
+    """Return ``view`` as if exec had failed in every pod."""
+    reports = (Report(one.node, one.database, None, "exec: forbidden", query_failed=True) for one in view.reports)
+    return replace(view, reports=tuple(reports))
+
+
 def crashing(cluster: Cluster) -> ClusterView:
     """Every pod ends and starts again."""
     for pod in cluster.central():
@@ -301,6 +307,7 @@ BITES: dict[str, Callable[[], Situation]] = {
     "majority-lost": lambda: seen(heard(healthy(3).kill(B).kill(C), A, **TWO_DOWN)),
     "second-cluster": lambda: seen(founder(healthy(3), C)),
     "majority-away": lambda: seen(healthy(3).kill(B).kill(C)),
+    "exec-failed": lambda: (exec_denied(healthy(3).view()), {}),
     "no-answer": lambda: (errors(errors(crashing(healthy(3)), NB, DOWN), SB, DOWN), {}),
     "leader-not-asked": lambda: (derived(healthy(3).view(), NB, A), {}),
     "leader-alone": lambda: (not_asked(heard(healthy(3), A, **JUST_CUT).view(), NB, B, C), {}),
@@ -367,6 +374,7 @@ LOOK_ALIKES: dict[str, tuple[Callable[[], Situation], str]] = {
     "majority-lost": (lambda: seen(heard(healthy(3).kill(B).kill(C), A, sd64b=90_000, s4984=90_000)), "majority-away"),
     "second-cluster": (lambda: seen(healthy(3).two_leaders(NB, B)), "LEADER"),
     "majority-away": (restarted, "leader-not-asked"),
+    "exec-failed": (lambda: (errors(errors(crashing(healthy(3)), NB, DOWN), SB, DOWN), {}), "no-answer"),
     "no-answer": (lambda: (errors(errors(healthy(3).view(), NB, ALONE), SB, ALONE), {}), "standalone-database"),
     "leader-not-asked": (lambda: (derived(healthy(3).view(), NB, C), {}), ""),
     "leader-alone": (lambda: (not_asked(heard(healthy(5), A, **JUST_CUT).view(), NB, B, C), {}), "ALIVE"),

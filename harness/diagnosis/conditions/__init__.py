@@ -2,6 +2,7 @@
 
 from harness.diagnosis.base import Condition
 from harness.diagnosis.conditions import (
+    access,
     between,
     installation,
     majority,
@@ -14,6 +15,7 @@ from harness.diagnosis.conditions import (
 )
 
 CATALOGUE: tuple[Condition, ...] = (
+    access.exec_failed,
     *(outside.last_copy, between.changed_since, majority.majority_lost, outside.second_cluster),
     *(majority.majority_away, majority.no_answer, majority.leader_not_asked, majority.leader_alone),
     *(majority.two_leaders, installation.standalone_database, installation.unsupported_mode),
