@@ -14,6 +14,7 @@ from harness.commands.option_values import ClusterOptions
 from harness.commands.options import acceptance_options
 from harness.commands.output import say
 from harness.commands.past_runs import describe, last_left, reverse, ways_on
+from harness.commands.procedure_option import continue_with_option, request_to_continue
 from harness.commands.resume import close, on_a_cluster
 from harness.commands.run_options import Run
 from harness.commands.running import conclude
@@ -27,9 +28,12 @@ RESTS = "the cluster may be left as it is"
 
 @click.command(cls=SectionCommand)
 @click.option("--back", is_flag=True, help="Go back to the members that there were before the run.")
+@continue_with_option
 @acceptance_options
 @on_a_cluster
-def abort(context: click.Context, /, back: bool, accept_stall: bool, mend: bool, **_: object) -> None:
+def abort(
+    context: click.Context, /, back: bool, procedure: str | None, accept_stall: bool, mend: bool, **_: object
+) -> None:
     """Bring a run on a real cluster to its nearest safe point; with --back, undo it.
 
     A run that is under way, on whatever machine, is asked to stop there. One that was cut off is carried on until the
@@ -50,23 +54,24 @@ def abort(context: click.Context, /, back: bool, accept_stall: bool, mend: bool,
     how = Run.of(context)
     with operate.session(options, how) as work:
         record = last_left(work)
+        recorded = request_to_continue(record, procedure, "abort --back" if back else "abort")
         goes_on = back and record.back
         does = "goes on with the way back" if goes_on else "undoes" if back else "brings to a safe point"
         say(f"{does}: {describe(record)}")
         try:
             outcome = None
             if goes_on:
-                wanted = replace(Wanted.of(record), accept_stall=accept_stall or record.accept_stall, mend=mend)
+                wanted = replace(recorded, accept_stall=accept_stall or record.accept_stall, mend=mend)
                 outcome = work.carry_out(wanted, patience=operate.SETTLES_IN, back=True)
             elif back:
-                outcome = _go_back(work, Wanted.of(record), replace(reverse(record, accept_stall), mend=mend))
+                outcome = _go_back(work, recorded, replace(reverse(record, accept_stall), mend=mend))
             if outcome is None:  # if the cluster may be left at once, there is no plan to show and to agree to
-                plan = make(Wanted.of(record), now := work.executor.view(), work.executor.files)
+                plan = make(recorded, now := work.executor.view(), work.executor.files)
                 if not plan.refusals and plan.may_rest(now):
                     say(f"{RESTS}; {ways_on(record)}")
                     return
             outcome = outcome or work.carry_out(
-                Wanted.of(record),
+                recorded,
                 ends=lambda view, plan: plan.may_rest(view),
                 until=RESTS,
                 patience=operate.SETTLES_IN,

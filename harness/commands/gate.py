@@ -17,22 +17,26 @@ from harness.cluster.spec import ClusterSpec
 from harness.collect import is_cluster_file
 from harness.commands import programs
 from harness.commands.at_least import at_least_option, enough, seconds_of
+from harness.commands.changed_files import check_not_procedure_module, list_affected
 from harness.commands.option_values import ClusterOptions, Options, versions_of
 from harness.commands.options import DIRECTORY, FILE, PATH, details_option, from_option, output_options, shared_option
 from harness.commands.output import TELL_EVERY, check_writable, latest, make_directory, put, say, write
-from harness.commands.programs import Program, check_alone, read_file, say_left_out
+from harness.commands.procedure_option import check_not_file_reference
+from harness.commands.programs import Program, check_alone, is_saved_plan, read_bytes, read_file, say_left_out
 from harness.commands.run_options import state_directory
-from harness.commands.textfiles import name_of
+from harness.commands.textfiles import TextFiles, name_of, saved_plan
 from harness.errors import BadInput, ExitCode, reading
 from harness.gate import comparison as compare
 from harness.gate import corpus_stage
 from harness.gate import gate as judge
 from harness.gate.cluster_matrix import IN_USE, PROFILES, USUAL
 from harness.gate.gate import Settings
-from harness.gate.subject import VERBS, Subject, by_name, of_file, ours
+from harness.gate.subject import VERBS, Subject, by_name, of_file, of_function, of_saved_plan, ours
 from harness.gate.verdict import FAILED, NOTHING, PASSED, GateResult
 from harness.mutation import scoring
 from harness.mutation.runs import MutantResult
+from harness.procedures.plan import is_python_procedure, load
+from harness.procedures.python_procedure import PythonProcedure
 from harness.rehearsal.verdict import Verdict
 from harness.report import data
 from harness.report.gate_github import SUMMARY_LIMIT, about_program, annotated, summary
@@ -42,6 +46,7 @@ from harness.report.gate_page import gate_page
 from harness.report.gate_text import gate_data, gate_lines, overall
 from harness.report.page import render
 from harness.runbook.plan_export import is_export
+from harness.runbook.source_file import NotARunbook
 from harness.util.signals import stopping
 
 BUDGET, FOR_MUTANTS = "60s", "90s"
@@ -103,13 +108,13 @@ class GateOptions(Options):
 
 
 @click.command(cls=programs.RunsPrograms)
-@click.argument("subjects", metavar="RUNBOOK|PROCEDURE... [-- ARGUMENT...]", nargs=-1)
+@click.argument("subjects", metavar="RUNBOOK|PLAN|PROCEDURE... [-- ARGUMENT...]", nargs=-1)
 @click.option("--against", "base", metavar="BASE", help="Compare with this runbook or procedure; worse is a failure.")
 @click.option("--node", default="", metavar="NAME", help="The node of a runbook that is written for one cluster.")
 @click.option(
     "--verb",
     type=click.Choice(("remove", "add", "replace", "repair", "recover", "all")),
-    help="Only this procedure; all: each of a file that has two.",
+    help="Only this procedure; all: each of a file that has two. For MODULE:FUNCTION, the verb that it implements.",
 )
 @click.option("--members", type=click.IntRange(1, 9), help="Only this size; otherwise 3 and 5 (add: 2 and 4 before).")
 @from_option
@@ -167,11 +172,22 @@ class GateOptions(Options):
     metavar="FILE",
     help="Append the summary of a GitHub job (GITHUB_STEP_SUMMARY names it there).",
 )
+@click.option(
+    "--list-affected",
+    "search_root",
+    type=click.Path(path_type=Path),
+    metavar="DIR",
+    help="Run nothing. Treat the arguments as changed files, and print what must be gated, one per line. This includes "
+    "the Python procedures below DIR that import them.",
+)
 @output_options("text", "json", "junit", "github")
 @details_option
 @click.pass_context
-def gate(context: click.Context, /, subjects: tuple[str, ...], **_: object) -> None:
-    """Say whether each RUNBOOK (a file) or PROCEDURE (guarded, documented, or guarded:remove, ...) may be used.
+def gate(context: click.Context, /, subjects: tuple[str, ...], search_root: Path | None, **_: object) -> None:
+    """Check whether each RUNBOOK, saved PLAN or PROCEDURE is safe to use.
+
+    PROCEDURE is guarded, documented, one of their verbs (guarded:remove), or your own Python function as
+    package.module:function. The function is imported from the current directory and runs without a sandbox.
 
     Each is read by lint, then run in the simulator on clusters of several sizes, releases and parts of the node:
     without a fault, in the situations of known failures, with drawn schedules, with every fault at every place, and
@@ -190,8 +206,12 @@ def gate(context: click.Context, /, subjects: tuple[str, ...], **_: object) -> N
     check_writable(asked.path)
     if not subjects and asked.controller is None:
         raise click.MissingParameter(ctx=context, param=context.command.params[0])
+    if search_root is not None:
+        if affected := list_affected(subjects, search_root):
+            write("\n".join(affected), asked.path)
+        return
     subjects, last = _told_apart(subjects, needed=asked.controller is None)
-    is_kept = asked.mutants or any(Path(name).is_file() and is_export(read_file(name)) for name in subjects)
+    is_kept = asked.mutants or any(Path(name).is_file() and _is_generated(read_bytes(name)) for name in subjects)
     profiles = tuple({versions_of(asked.cluster, row): 0 for row in (PROFILES if is_kept else IN_USE)})
     asked = replace(asked, froms=(*asked.froms, *last), arguments=context.meta[programs.ARGUMENTS], profiles=profiles)
     if asked.controller is not None:
@@ -235,6 +255,11 @@ def gate(context: click.Context, /, subjects: tuple[str, ...], **_: object) -> N
     context.exit(ExitCode.INTERRUPTED if stop.heard else CODES[overall(found)])
 
 
+def _is_generated(content: bytes) -> bool:
+    """Return whether ``ovnswap plan`` wrote the file, in any format."""
+    return is_export(content) or is_saved_plan(content)
+
+
 @dataclass(frozen=True, slots=True)
 class _Given:
     """One argument of the gate: its procedures as far as they can be read (``unread``: why not), and its ``program``,
@@ -250,7 +275,7 @@ class _Given:
         named = {
             *re.findall(r"(?i)kube-ovn[ :：版本]+v?(1\.\d\d\.\d{1,3})(?!\d)", re.sub(r"\S+/kube-ovn:\S+", "", text))
         }
-        if len(named) != 1 or "<!-- ovnswap plan" in text:
+        if len(named) != 1 or "<!-- ovnswap plan" in text or any(one.stored for one in self.subjects):
             return settings
         release = f"v{named.pop()}"
         say(f"on: Kube-OVN {release}, as the file says; --kube-ovn names another release")
@@ -284,12 +309,15 @@ class _Given:
 def _given(name: str, asked: GateOptions, home: ClusterSpec | None) -> _Given:
     """Programs are run, and pages that can't be read are typed. Raises :class:`BadInput` for what is no runbook, and
     for what can be neither read nor run."""
+    if Path(name).is_file() and is_saved_plan(read_bytes(name)):  # A YAML plan must not be run as a playbook.
+        return _Given(_subjects(name, asked, home))
+    check_not_procedure_module(name)
     runs, unread = programs.is_program(name), None
     subjects: list[Subject] = []
     try:
         subjects = _subjects(name, asked, home)
     except BadInput as error:
-        none = " is no runbook: " in str(error) and not (runs and programs.calls_others(name))
+        none = isinstance(error, NotARunbook) and not (runs and programs.calls_others(name))
         is_typed = " not understood" in str(error) or runbook.AIMLESS in str(error)
         if none or "`ovnswap plan` wrote" in str(error) or not (runs or is_typed):
             raise
@@ -376,10 +404,10 @@ def _tells_of_cluster(name: str, *, first: bool) -> bool:
     kubectl counts, too."""
     if not Path(name).is_file():
         return not first and Path(name).is_dir() and not by_name(name)
-    content = read_file(name)
+    content = read_bytes(name)
     if is_cluster_file(content):
         return True
-    if first or programs.is_program(name) or Path(name).suffix in (".md", ".sh"):
+    if first or is_saved_plan(content) or programs.is_program(name) or Path(name).suffix in (".md", ".sh"):
         return False
     from harness.evidence import Text, gather  # most gates read no text of a cluster
 
@@ -407,8 +435,10 @@ def _home(asked: GateOptions) -> ClusterSpec | None:
 
 
 def _subjects(text: str, asked: GateOptions, home: ClusterSpec | None = None) -> list[Subject]:
-    """What one argument stands for: a file if there is one of that name, else one of our procedures. ``home``: the
-    cluster that it is tried on."""
+    """Return the subjects for one argument. An existing file takes precedence over a procedure of the same name.
+
+    ``home`` is the cluster to run them on, if the user described one.
+    """
     base, froms = home or USUAL, asked.froms
     sizes = (asked.members,) if asked.members else ()
     verb = "" if asked.verb in (None, "all") else asked.verb
@@ -417,7 +447,16 @@ def _subjects(text: str, asked: GateOptions, home: ClusterSpec | None = None) ->
         if not found:
             raise BadInput(f"{text} has no procedure to {verb} a node", todo="leave --verb out")
         return found
-    data = read_file(text, f", or one of ours: {', '.join(VERBS)}")
+    if is_python_procedure(text) and not Path(text).exists():
+        return [of_function(PythonProcedure.from_argument(text), verb, sizes, base, froms)]
+    check_not_file_reference(text)
+    data = read_bytes(text, f", or one of ours: {', '.join(VERBS)}")
+    if is_saved_plan(data):
+        with reading(text):
+            plan = load(saved_plan(TextFiles().read(text, "")), text)
+            if verb not in ("", plan.verb):
+                raise BadInput(f"{text} has no procedure to {verb} a node", todo="remove --verb")
+            return [of_saved_plan(plan, data, text, base, froms)]
     say_left_out(data, text)
     if not asked.verb:
         with reading(text):
@@ -432,7 +471,7 @@ def measured(subjects: Sequence[str], asked: GateOptions, settings: Settings) ->
         raise BadInput("--mutants has no --against and no --at-least, and text or json", todo="leave the others out")
     chosen, scores = list[Subject](), list[scoring.Score]()
     for text in subjects:  # a program is run with its mistakes, where it can be
-        if not programs.is_program(text):
+        if not programs.is_program(text) or is_saved_plan(read_bytes(text)):
             chosen += _subjects(text, asked)
         elif why := programs.unavailable(text) or programs.to_fill_in(read_file(text)):
             say(f"read, not run: {text}: {why}")

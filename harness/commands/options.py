@@ -221,13 +221,35 @@ acceptance_options = together(
 )
 """What refusals of a change may offer."""
 
+
+class ProcedureName(click.ParamType):  # type: ignore[type-arg]  # Older click releases have no type parameter.
+    """An option value that is either the name of a built-in procedure or ``package.module:function``."""
+
+    name = "procedure"
+
+    def __init__(self, *built_in: str) -> None:
+        self.built_in = built_in
+
+    def convert(self, value: str, param: click.Parameter | None, ctx: click.Context | None) -> str:
+        from harness.procedures.plan import is_python_procedure  # Most commands start without the planner.
+
+        if value not in self.built_in and not is_python_procedure(value):
+            self.fail(f"{value!r} is not one of {', '.join(map(repr, self.built_in))}, or MODULE:FUNCTION.", param, ctx)
+        return value
+
+    def shell_complete(self, ctx: click.Context, param: click.Parameter, incomplete: str) -> list[CompletionItem]:
+        return [CompletionItem(name) for name in self.built_in if name.startswith(incomplete)]
+
+
 procedure_options = together(
     click.option(
         "--procedure",
-        type=click.Choice(("guarded", "documented")),
+        type=ProcedureName("guarded", "documented"),
+        metavar="guarded|documented|MODULE:FUNCTION",
         default="guarded",
         show_default=True,
-        help="guarded: never loses the majority, or refuses. documented: the documentation's page, step for step.",
+        help="guarded: keeps quorum, or refuses to start. documented: the steps in the Kube-OVN documentation. "
+        "MODULE:FUNCTION: your own Python function, imported from the current directory.",
     ),
     acceptance_options,
     click.option(

@@ -12,10 +12,10 @@ from harness.cluster.database_copy import ahead, all_copies, with_backups
 from harness.cluster.run_record import DONE, RUNNING, STOPPED, RunRecord
 from harness.commands import cluster
 from harness.errors import BadInput, NothingToDo, OvnswapError, PlanStale
-from harness.procedures.wanted import Wanted, make
+from harness.procedures.wanted import Wanted, make, make_reference_plan
 from harness.report.overview import Change
 from harness.runner import journal
-from harness.runner.runner import CHANGES, has_way_back
+from harness.runner.runner import CHANGES, has_way_back, procedure_option
 from harness.util.shell import clean
 
 if TYPE_CHECKING:
@@ -49,8 +49,9 @@ def describe(record: RunRecord) -> str:
 
 def ways_on(record: RunRecord) -> str:
     """What may be typed after a run that has stopped half-way."""
-    back = ", ovnswap abort --back goes back" if has_way_back(record.verb, record.node) else ""
-    return f"ovnswap resume goes on{back}"
+    option = procedure_option(record.procedure)
+    back = f", ovnswap abort --back{option} goes back" if has_way_back(record.verb, record.node) else ""
+    return f"ovnswap resume{option} goes on{back}"
 
 
 def looked_at(executor: KubernetesExecutor) -> tuple[ClusterView, dict[str, NodeFiles]]:
@@ -78,8 +79,10 @@ def change_on(executor: KubernetesExecutor, view: ClusterView) -> Change | None:
         step = record.step.partition("/")[0]
         more = f"or, if it has ended there without a word:  {BY_SCRIPT} {step}"
         return Change(describe(record), f"look at the terminal in which {BY_SCRIPT} runs", (more,), live=True)
+    option = procedure_option(record.procedure)
     try:
-        plan = make(Wanted.of(record), view, executor.files)
+        # A Python procedure is not imported here. It has the preflight checks of the guarded procedure.
+        plan = (make_reference_plan if option else make)(Wanted.of(record), view, executor.files)
         waited = (step for step in plan.steps if step.read_only and f" for {step.title}: " in record.said)
         goes_on = not plan.refusals and not any(step.pending(view) for step in waited)
     except NothingToDo:  # somebody has finished it by hand meanwhile
@@ -87,9 +90,9 @@ def change_on(executor: KubernetesExecutor, view: ClusterView) -> Change | None:
     except OvnswapError:
         goes_on = False
     state = f"stopped: {record.said}" if record.said else "cut off"
-    back = ("or go back:  ovnswap abort --back",) if has_way_back(record.verb, record.node) else ()
+    back = (f"or go back:  ovnswap abort --back{option}",) if has_way_back(record.verb, record.node) else ()
     nodes = tuple(name for name in (record.node, record.spare) if name)
-    return Change(f"{describe(record)}; {state}", "ovnswap resume", back, nodes=nodes, goes_on=goes_on)
+    return Change(f"{describe(record)}; {state}", f"ovnswap resume{option}", back, nodes=nodes, goes_on=goes_on)
 
 
 def last_left(work: Session) -> RunRecord:

@@ -7,10 +7,12 @@ from pathlib import Path
 from harness.cluster import ClusterView
 from harness.commands.textfiles import TextFiles
 from harness.errors import BadInput, NothingToDo, PlanStale, Refused, reading
-from harness.procedures.plan import Plan
+from harness.procedures.plan import Plan, is_python_procedure
+from harness.procedures.python_preflight import check_not_stale
 from harness.procedures.saved import as_saved
-from harness.procedures.wanted import Look, Wanted
+from harness.procedures.wanted import Look, Wanted, make_reference_plan
 from harness.procedures.ways_out import plan_for
+from harness.runner.runner import procedure_option
 from harness.search import receipt
 
 
@@ -38,12 +40,14 @@ def plan_anew(
             raise
         why = "the plan was made for another cluster, or for another state of it"
         raise PlanStale(error.seen, why=why, todo=error.todo) from None
+    if saved is not None and wanted.function is None and is_python_procedure(saved.procedure):
+        check_not_stale(saved, make_reference_plan(wanted, view, look), view)
     made = made if saved is None else as_saved(saved, made, view)
     if saved is not None and made.digest != saved.digest:
         raise PlanStale(
             f"the plan's steps (digest {saved.digest}) are not those for the cluster as it is ({made.digest})",
             why="the cluster was another one, or in another state, when it was made",
-            todo=f"make the plan anew: ovnswap plan {Wanted.like(saved).subject}",
+            todo=f"make the plan anew: ovnswap plan {Wanted.like(saved).subject}{procedure_option(saved.procedure)}",
         )
     return made
 

@@ -16,6 +16,7 @@ from harness.commands.output import say
 from harness.errors import BadInput, ExitCode
 from harness.runbook.markdown_page import rollback
 from harness.runbook.source_file import LONGEST, called, command_of
+from harness.util.terminal_text import decoded_ascii
 
 VERDICTS = {
     ExitCode.OK: "passed",
@@ -41,18 +42,35 @@ def overall(codes: Iterable[ExitCode]) -> ExitCode:
     return max(codes, key=list(VERDICTS).index)
 
 
-def read_file(name: str, instead: str = "") -> bytes:
-    """The bytes of a runbook. Raises :class:`BadInput` if it can't be read. ``instead`` is added to the advice: what
-    else the user may have meant."""
+def read_bytes(name: str, instead: str = "") -> bytes:
+    """Return the content of a file. Raise :class:`BadInput` if it is unreadable, with ``instead`` added to the fix."""
     try:
         with Path(name).open("rb") as file:
             content = file.read(LONGEST + 1)
     except OSError as error:
         raise BadInput(f"{name}: {error.strerror or error}", todo=f"name a file that can be read{instead}") from None
-    if content.lstrip().startswith(b"{") and b'"kind": "Plan"' in content:
-        todo = f"`ovnswap rehearse {name}` tries it; `ovnswap plan ... -f plan.md` writes a page that can be read"
-        raise BadInput(f"{name} is a saved plan, not a runbook", todo=todo)
     return content
+
+
+def read_file(name: str, instead: str = "") -> bytes:
+    """Return the content of a runbook. Raise :class:`BadInput` if the file is unreadable or is a saved plan."""
+    content = read_bytes(name, instead)
+    if is_saved_plan(content):
+        raise BadInput(
+            f"{name} is a saved plan and not a runbook", todo=f"ovnswap gate {name}, or ovnswap rehearse {name}"
+        )
+    return content
+
+
+def is_saved_plan(content: bytes) -> bool:
+    """Return whether a file claims to be a plan in JSON or YAML. The plan may still be invalid."""
+    text = decoded_ascii(content).lstrip()
+    if text.startswith("{"):
+        return bool(re.search(r'"kind"\s*:\s*"Plan"', text))
+    is_mapping = re.match(r"(?:(?:[#%].*|---)?\r?\n)*\w+:", text) is not None
+    return is_mapping and all(
+        re.search(rf"(?m)^{key}", text) for key in (r"apiVersion: *\W?ovnswap/", r"kind: *\W?Plan\b")
+    )
 
 
 def say_left_out(content: bytes, name: str) -> None:

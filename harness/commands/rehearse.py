@@ -45,10 +45,10 @@ from harness.rehearsal.case import Case, PlannedFault
 from harness.rehearsal.fault_catalogue import FAULTS, ROLES
 from harness.rehearsal.lab_setup import opened
 from harness.report import data
-from harness.report.rehearsal import story_lines, summary_data
+from harness.report.rehearsal import replay, story_lines, summary_data
 from harness.runbook.plan_export import is_export
 from harness.search import fault_plans, receipt
-from harness.search.rehearse import Request, Words, wanted_by
+from harness.search.rehearse import BaselineFailed, Request, Words, wanted_by
 from harness.util.signals import held
 
 if TYPE_CHECKING:
@@ -59,7 +59,7 @@ class _RehearseGroup(FileGroup):
     endings = (*PLANS, ".md", ".sh", ".txt")
 
 
-@click.group(cls=_RehearseGroup, subcommand_metavar="remove|add|replace|PLAN [ARGS]...")
+@click.group(cls=_RehearseGroup, subcommand_metavar="remove|add|replace|MODULE:FUNCTION|PLAN [ARGS]...")
 def rehearse() -> None:
     """Try a procedure with everything that may go wrong.
 
@@ -70,6 +70,9 @@ def rehearse() -> None:
 
     PLAN is what `ovnswap plan -o json` has written, or a runbook: a page or a script that `ovnswap lint` reads. With
     --from the lab is like a cluster of yours; with --backend kube, which is only read, like that one as it is now.
+
+    MODULE:FUNCTION is a procedure written in Python (docs/how-to/write-a-procedure.md). It takes the arguments of the
+    verb in its name, or of the verb given with --verb.
     """
 
 
@@ -126,7 +129,7 @@ _options = together(
 
 @rehearse.command(hidden=True, cls=RunsPrograms)
 @click.argument("file", metavar="PLAN")
-@click.option("--node", default="", metavar="NODE", help="The node that a runbook is about here.")
+@click.option("--node", default="", metavar="NODE", help="Apply the runbook or saved plan to this node of the lab.")
 @click.option(
     "--verb",
     type=click.Choice(("remove", "add", "replace", "repair", "recover")),
@@ -169,15 +172,14 @@ def saved(
             say(f"ovnswap: this receipt does not do: {why} -> {again(found)}")
             context.exit(ExitCode.FAILED)
         return
-    if plan is not None:
-        if node or verb:
-            option = "--node" if node else "--verb"
-            raise BadInput(f"{option} has no effect with a saved plan", why="it says that itself", todo="leave it out")
+    if plan is not None and verb:
+        raise BadInput("--verb has no effect with a saved plan", why="the plan has a verb", todo="remove the option")
+    if plan is not None and not node:
         _rehearse(context, wanted_by(plan), plan=plan, file=file)
         return
     from harness.commands.runbooks import Book
 
-    _rehearse(context, None, book=Book(text.encode(), name, node, verb or ""), file=file)
+    _rehearse(context, None, book=Book(text.encode(), name, node, verb or "", plan=plan), file=file)
 
 
 def _rehearse(
@@ -232,7 +234,11 @@ def _rehearse(
         pairs=given.pairs or "",
         began=context.meta.get(BEGAN, time.monotonic()),
     )
-    context.exit(rehearsing.run(asked, given))
+    try:
+        context.exit(rehearsing.run(asked, given))
+    except BaselineFailed as error:
+        error.todo = f"show the event log: {replay(case, words)}"
+        raise
 
 
 def _source(context: click.Context, given: RehearseOptions, plan: Plan | None, text: bytes) -> ClusterSource:

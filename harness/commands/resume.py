@@ -16,11 +16,12 @@ from harness.commands.option_values import ClusterOptions
 from harness.commands.options import PATH, acceptance_options, cluster_options, together
 from harness.commands.output import say
 from harness.commands.past_runs import describe, last_left, record_in
+from harness.commands.procedure_option import continue_with_option, request_to_continue
 from harness.commands.run_options import Run, control_options, traces_options
 from harness.commands.running import conclude
 from harness.errors import NothingToDo, StepFailed
 from harness.executor import WaitTimeout
-from harness.procedures.wanted import Wanted
+from harness.util.shell import word
 
 on_a_cluster = together(click.pass_context, cluster_options, control_options, traces_options)
 """The options of a command that carries something out on a cluster of a kubeconfig."""
@@ -28,9 +29,18 @@ on_a_cluster = together(click.pass_context, cluster_options, control_options, tr
 
 @click.command(cls=SectionCommand)
 @click.argument("journal_file", metavar="[JOURNAL]", required=False, type=PATH)
+@continue_with_option
 @acceptance_options
 @on_a_cluster
-def resume(context: click.Context, /, journal_file: Path | None, accept_stall: bool, mend: bool, **_: object) -> None:
+def resume(
+    context: click.Context,
+    /,
+    journal_file: Path | None,
+    procedure: str | None,
+    accept_stall: bool,
+    mend: bool,
+    **_: object,
+) -> None:
     """Go on with the run that was cut off, or has stopped, on a real cluster.
 
     What it was is told by the cluster, which remembers its last runs: this works on any machine, for anybody who may
@@ -40,10 +50,11 @@ def resume(context: click.Context, /, journal_file: Path | None, accept_stall: b
     given = record_in(journal_file, options.allow_cluster) if journal_file is not None else None
     with operate.session(options, how) as work:
         record = given or last_left(work)
-        say(f"goes on with: {describe(record)}")
         record = replace(record, accept_stall=accept_stall or record.accept_stall, mend=mend or record.mend)
+        wanted = request_to_continue(record, procedure, f"resume {word(str(journal_file))}" if given else "resume")
+        say(f"goes on with: {describe(record)}")
         try:
-            outcome = work.carry_out(Wanted.of(record), patience=operate.SETTLES_IN, back=record.back)
+            outcome = work.carry_out(wanted, patience=operate.SETTLES_IN, back=record.back)
         except NothingToDo as done:
             say(f"nothing is left to do: {done.seen}")
             close(work, record)

@@ -16,6 +16,7 @@ from harness.errors import BadInput, reading
 from harness.gate.cluster_matrix import as_installed
 from harness.gate.subject import as_used, other_member_leads
 from harness.procedures import lookup
+from harness.procedures.plan import Plan
 from harness.procedures.wanted import Wanted
 from harness.rehearsal.case import Case
 from harness.rehearsal.lab_setup import opened
@@ -34,6 +35,8 @@ class Book:
     """Whether the lab copies a cluster of the user, so that server ids in the runbook are valid there."""
     once: bool = False
     """Whether a single run is asked for, which gives no verdict and may end before the runbook does."""
+    plan: Plan | None = None
+    """The plan, if the file is a saved plan that is to be applied to another node."""
 
 
 def lab_for(context: click.Context, asked: ClusterSpec, written: runbook.WrittenFor, node: str) -> ClusterSpec:
@@ -54,7 +57,7 @@ def in_its_lab(
     that copies the user's cluster, and for files that ``ovnswap plan`` wrote."""
     book = replace(book, theirs=theirs, once=once)
     with reading(book.name):
-        written = [] if theirs else runbook.written_for(book.content, book.name, book.verb)
+        written = [] if theirs or book.plan else runbook.written_for(book.content, book.name, book.verb)
         one = next((one for one in written if book.verb in ("", one.verb)), None)
         if one is None:
             return bound(book, asked), asked, None
@@ -66,7 +69,7 @@ def bound(book: Book, spec: ClusterSpec) -> Wanted:
     """The procedure with the names of the lab ``spec``. Raises :class:`BadInput` if it does not fit there."""
     with closing(opened(Case(Wanted("runbook", "remove", ""), spec))) as lab:
         view = lab.view()
-    saved = runbook.saved(book.content, book.name)
+    saved = (replace(book.plan, bound=None), ()) if book.plan else runbook.saved(book.content, book.name)
     if saved is not None:
         from harness.search.rehearse import check_targets  # lint uses this file, and needs no rehearsal
 

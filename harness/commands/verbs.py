@@ -24,6 +24,7 @@ from harness.commands.options import (
     recovery_options,
     removal_options,
 )
+from harness.commands.procedure_option import bind_procedure, expand_procedure_argument
 from harness.commands.textfiles import TextFiles, check_subject, name_of, saved_plan
 from harness.errors import BadInput, reading
 from harness.procedures.plan import load
@@ -45,6 +46,7 @@ class VerbGroup(SectionGroup):
         return False
 
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
+        args = args if ctx.resilient_parsing else expand_procedure_argument(args, self.commands.values())
         subjects = [at for at, word in enumerate(args) if word in self._verbs or self.recognise(word)]
         if args[:1] == ["-f"] and subjects == [1] and args[1] not in self._verbs:  # as with kubectl apply -f
             raise BadInput("-f names a file to write", todo=f"ovnswap {self.name} {shlex.join(args[1:])}")
@@ -160,7 +162,7 @@ def add_verbs(group: click.Group, options: Decorator, carry_out: Callable[..., N
             wanted = Wanted(given.procedure, verb, given.node or given.copy, spare, given.accept_stall, gone=given.gone)
             at_once, leaves = given.agents_at_once or 0, given.from_kubernetes
             wanted = replace(wanted, at_once=at_once, from_kubernetes=leaves, mend=given.mend)
-            carry_out(context, wanted, **context.params)
+            carry_out(context, bind_procedure(wanted), **context.params)
 
         for option in (click.pass_context, options, procedure_options, *reversed(own)):
             command = option(command)

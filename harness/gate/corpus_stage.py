@@ -17,7 +17,7 @@ from harness.errors import BadInput
 from harness.gate.cluster_matrix import FIRST, FIRST_LEADS, FOLLOWER, NEW, USUAL, ClusterVariant, as_installed
 from harness.gate.subject import Subject
 from harness.procedures import mutations
-from harness.procedures.plan import Plan
+from harness.procedures.plan import Plan, is_guarded
 from harness.procedures.wanted import Wanted, make
 from harness.rehearsal.case import Case, PlannedFault, Position
 from harness.rehearsal.lab_setup import opened
@@ -89,7 +89,7 @@ def cases(
             with closing(opened(blank)) as lab:
                 view = lab.view()
                 wanted = subject.bound(view, case.wanted.node)
-                like = situation.tries[0 if wanted.procedure == "guarded" and wanted.given is None else -1].case
+                like = situation.tries[0 if is_guarded(wanted.procedure) and wanted.given is None else -1].case
                 plan, theirs = (make(one, view, lambda name: None) for one in (wanted, like.wanted))
                 hits = tuple(carried(hit, theirs, plan) for hit in like.hits)
                 found = replace(blank, wanted=wanted, hits=hits, seed=like.seed, pace=like.pace, moved=like.moved)

@@ -152,7 +152,10 @@ def in_turn(of: Callable[[ClusterVariant], Iterable[Tried]], chosen: Sequence[Cl
 def fits(
     subject: Subject, chosen: Sequence[ClusterVariant]
 ) -> tuple[list[ClusterVariant], list[tuple[ClusterVariant, str]]]:
-    """The shapes on which the procedure can be begun, and the others with the reason."""
+    """Return the clusters on which to run the procedure, and the skipped clusters with the reason.
+
+    A cluster is not skipped if the procedure itself causes the refusal, so that the gate fails there.
+    """
     fitting: list[ClusterVariant] = []
     others: list[tuple[ClusterVariant, str]] = []
     for shape in chosen:
@@ -162,7 +165,7 @@ def fits(
             others.append((shape, str(error)))
             continue
         release, kicks = shape.versions.kube_ovn, any(isinstance(step, Kick | Remove) for step in plan.steps)
-        if plan.refusals:
+        if plan.refusals and not subject.causes_refusal(shape):
             check = plan.refusals[0]
             others.append((shape, f"refused: {check.id}: {check.seen}"))
         elif subject.verb == "repair" and kicks and release in INTEGRITY_CHECK_RELEASES:  # NODE_IPS stays as it is

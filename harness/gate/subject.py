@@ -24,8 +24,9 @@ from harness.gate.cluster_matrix import (
     target,
 )
 from harness.lint import Finding
-from harness.procedures.plan import Plan
-from harness.procedures.wanted import Wanted, make
+from harness.procedures.plan import Plan, is_guarded, is_python_procedure
+from harness.procedures.python_procedure import PythonProcedure
+from harness.procedures.wanted import Wanted, make, make_reference_plan
 from harness.rehearsal import rebind
 from harness.rehearsal.case import Case
 from harness.rehearsal.lab_setup import opened
@@ -78,6 +79,10 @@ class Subject:
     """The arguments of a program that is run."""
     example: WrittenFor | None = None
     """The cluster that the file describes, where it is meant for others too."""
+    function: PythonProcedure | None = None
+    """The code of a Python procedure."""
+    stored: tuple[Plan, tuple[int, ...]] | None = None
+    """The plan in a JSON or YAML file, and the line of each step."""
     _made: dict[tuple[ClusterVariant, int | None], Case] = field(default_factory=dict)
 
     @classmethod
@@ -88,7 +93,7 @@ class Subject:
     @property
     def is_plan(self) -> bool:
         """Whether ovnswap has made it: then its steps are run, and nothing is played."""
-        return not self.file or is_export(self.data)
+        return not self.file or self.stored is not None or is_export(self.data)
 
     @property
     def among_others(self) -> bool:
@@ -135,12 +140,22 @@ class Subject:
             view = lab.view()
             return make(case.wanted, view, lab.files), view
 
+    def causes_refusal(self, shape: ClusterVariant) -> bool:
+        """Return whether a Python procedure is refused on a cluster where the guarded procedure is allowed."""
+        case = self.case(shape)
+        if not is_python_procedure(case.wanted.procedure):
+            return False
+        with closing(opened(case)) as lab:
+            view = lab.view()
+            is_refused = bool(make(case.wanted, view, lab.files).refusals)
+            return is_refused and not make_reference_plan(case.wanted, view, lab.files).refusals
+
     def book(self, shape: ClusterVariant) -> tuple[Runbook, ClusterView]:
         """The procedure as a runbook with line numbers, for lint. The lines of one of ours are its steps' numbers."""
         plan, view = self.plan(shape)
         if not self.file:
             return as_book(plan, view, self.label), view
-        saved = runbook.saved(self.data, self.file)
+        saved = self.stored or runbook.saved(self.data, self.file)
         return (as_book(plan, view, self.file, saved[1]) if saved else self.read(view, plan.target.node)), view
 
     def findings(self, shape: ClusterVariant) -> list[Finding]:
@@ -167,8 +182,9 @@ class Subject:
     def bound(self, view: ClusterView, node: str) -> Wanted:
         """The procedure for ``node`` in that cluster. Raises :class:`BadInput` if it does not fit there."""
         if self.procedure:
-            return Wanted(self.procedure, self.verb, node, _spare(view) if self.verb == "replace" else "")
-        saved = runbook.saved(self.data, self.file)
+            spare = _spare(view) if self.verb == "replace" else ""
+            return Wanted(self.procedure, self.verb, node, spare, function=self.function)
+        saved = self.stored or runbook.saved(self.data, self.file)
         if saved is None:
             return Wanted.exactly(self.read(view, node).beginning())
         return as_used(other_member_leads(saved[0], view, node), view)
@@ -202,7 +218,7 @@ def as_book(plan: Plan, view: ClusterView, name: str, lines: Sequence[int] = ())
     steps = tuple(Written(step, line, step.title) for step, line in zip(plan.steps, lines, strict=True))
     node = view.node(plan.target.node)
     assert node is not None, "the plan was made for this cluster"
-    exported = plan if plan.procedure == "guarded" else None
+    exported = plan if is_guarded(plan.procedure) else None
     return Runbook(name, plan.verb, lines[0] if lines else 0, node, steps, (), exported)
 
 
@@ -213,6 +229,32 @@ def ours(
     :func:`of_file`."""
     named = by_name(text)
     return [Subject(f"{name}:{verb}", verb, name, sizes=sizes, base=base, froms=froms) for name, verb in named]
+
+
+def of_function(
+    function: PythonProcedure, verb: str, sizes: tuple[int, ...], base: ClusterSpec, froms: tuple[str, ...]
+) -> Subject:
+    """Return the subject for a Python procedure. Import it now, so that an error is reported before the first run."""
+    verb = function.resolve_verb(verb)
+    function.accepts_options(verb)
+    return Subject(str(function), verb, str(function), sizes=sizes, base=base, froms=froms, function=function)
+
+
+def of_saved_plan(plan: Plan, data: bytes, name: str, base: ClusterSpec, froms: tuple[str, ...]) -> Subject:
+    """Return the subject for ``plan``, which was read from the JSON or YAML in ``data``."""
+    if plan.refusals:
+        check = plan.refusals[0]
+        why = f"{check.id}: {check.seen}"
+        raise BadInput(f"{name} was refused when it was saved", why=why, todo="fix the problem, then plan again")
+    if plan.verb not in (*VERBS["guarded"], "repair"):
+        raise BadInput(f"the gate cannot evaluate a saved {plan.verb} plan", todo=f"ovnswap rehearse {name}")
+    numbered = enumerate(data.splitlines(), 1)
+    lines = tuple(number for number, line in numbered if re.match(rb'[\s-]*"?step"?: *"?[A-Z]\w*"?,?\s*$', line))
+    lines = lines if len(lines) == len(plan.steps) else (1,) * len(plan.steps)
+    stored, sizes = (replace(plan, bound=None), lines), (rebind.sizes(plan),)
+    return Subject(
+        name, plan.verb, "", name, min(lines, default=1), data, "", sizes, base=base, froms=froms, stored=stored
+    )
 
 
 def of_file(

@@ -21,6 +21,24 @@ from harness.steps.clients import on_live_node
 
 API_VERSION = "ovnswap/v1"
 
+BUILT_IN = ("guarded", "documented")
+"""The names of the built-in procedures."""
+PYTHON_REFERENCE = re.compile(r"(?!(?:guarded|documented):)[^\W\d]\w*(?:\.\w+)*:[^\W\d]\w*")
+"""The name of a user's Python procedure: ``package.module:function``."""
+
+
+def is_python_procedure(procedure: str) -> bool:
+    """Return whether a procedure name has the form ``package.module:function``. Nothing is imported."""
+    return PYTHON_REFERENCE.fullmatch(procedure) is not None
+
+
+def is_guarded(procedure: str) -> bool:
+    """Return whether a procedure gets the runner's safeguards, and must keep quorum and resume after a fault.
+
+    This applies to the guarded procedure and to every Python procedure.
+    """
+    return procedure == "guarded" or is_python_procedure(procedure)
+
 
 @dataclass(frozen=True, slots=True)
 class Target:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import dataclass, fields, replace
+from functools import cache
 from typing import Any
 
 from harness.cluster import CENTRAL, ClusterView
@@ -13,8 +14,10 @@ from harness.cluster.preflight import WARN
 from harness.cluster.run_record import RunRecord
 from harness.errors import BadInput, Refused
 from harness.procedures import careless, documented, guarded
-from harness.procedures.plan import Plan
+from harness.procedures.plan import Plan, is_python_procedure
 from harness.procedures.plan_diagnosis import MENDED
+from harness.procedures.python_preflight import generate_plan, recheck_stored_plan
+from harness.procedures.python_procedure import ProcedureNotNamed, PythonProcedure
 from harness.procedures.readdress import readdress
 from harness.procedures.recover import recover
 from harness.procedures.repair import kick_one_of_several, repair
@@ -46,6 +49,8 @@ class Wanted:
     mend: bool = False
     """What others have left half done is put right, too."""
     saved: Plan | None = None
+    function: PythonProcedure | None = None
+    """The code of a Python procedure. It is set only from the command line, and is never stored."""
 
     @property
     def words(self) -> str:
@@ -101,16 +106,46 @@ class Wanted:
         return cls(plan.procedure, plan.verb, node, spare, stall, None, lot, gone, out, mend)
 
 
-_RECORDED = tuple(field.name for field in fields(Wanted) if field.name not in ("given", "saved"))
+_RECORDED = tuple(field.name for field in fields(Wanted) if field.name not in ("given", "saved", "function"))
 
 
 def make(wanted: Wanted, view: ClusterView, look: Look) -> Plan:
-    """Raises :class:`BadInput` for a node that does not fit, and for what the procedure has no order for;
-    :class:`Refused` for an installation that no procedure is made for."""
+    """Return the plan for a request on the cluster in ``view``.
+
+    Raise :class:`BadInput` for an invalid node or a verb that the procedure does not support, :class:`Refused` for an
+    unsupported installation, and ``ProcedureError`` for a broken Python procedure.
+    """
+    if is_python_procedure(wanted.procedure):
+        return _make_python_plan(wanted, view, look)
     if wanted.given is not None:
         return wanted.given
     made = _made(wanted, view, look)
     return made if wanted.saved is None else as_saved(wanted.saved, made, view)
+
+
+def make_reference_plan(wanted: Wanted, view: ClusterView, look: Look) -> Plan:
+    """Return the guarded procedure's plan for the same request."""
+    return _made(replace(wanted, procedure="guarded"), view, look)
+
+
+def _make_python_plan(wanted: Wanted, view: ClusterView, look: Look) -> Plan:
+    """Call the function that the user named, or else use the stored steps. Both get the guarded preflight checks."""
+    if wanted.function is not None:
+        nodes = (wanted.node, wanted.spare) if wanted.verb == "replace" else (wanted.node,)
+        look = cache(look)  # Reading a node's files is slow on a real cluster.
+        reference, options = make_reference_plan(wanted, view, look), _guarded_options(wanted, view, look)
+        return generate_plan(wanted.function, reference, view, nodes, options)
+    if (stored := wanted.given or wanted.saved) is not None:
+        return recheck_stored_plan(stored, make_reference_plan(wanted, view, look), view)
+    why = "ovnswap imports only code that you name on the command line"
+    raise ProcedureNotNamed(f"cannot plan with {wanted.procedure}", why=why, todo=f"add --procedure {wanted.procedure}")
+
+
+def _guarded_options(wanted: Wanted, view: ClusterView, look: Look) -> guarded.Options:
+    newcomer = {"add": wanted.node, "readdress": wanted.node, "replace": wanted.spare}.get(wanted.verb, "")
+    looked = look_around(view, look, newcomer)
+    files = looked[newcomer].databases if newcomer in looked else None
+    return guarded.Options(wanted.accept_stall, files, wanted.at_once, looked, mend=wanted.mend, advised=False)
 
 
 def _made(wanted: Wanted, view: ClusterView, look: Look) -> Plan:
@@ -142,10 +177,7 @@ def _made(wanted: Wanted, view: ClusterView, look: Look) -> Plan:
         return repair(view, wanted.node, look, mend=wanted.mend, accept_stall=wanted.accept_stall)
     if wanted.verb == "remove" and wanted.mend and (kick := kick_one_of_several(view, wanted.node, look)):
         return kick
-    newcomer = {"add": wanted.node, "readdress": wanted.node, "replace": wanted.spare}.get(wanted.verb, "")
-    looked = look_around(view, look, newcomer)
-    files = looked[newcomer].databases if newcomer in looked else None
-    options = guarded.Options(wanted.accept_stall, files, wanted.at_once, looked, mend=wanted.mend, advised=False)
+    options = _guarded_options(wanted, view, look)
     if wanted.verb == "readdress":
         return readdress(view, wanted.node, options)
     if wanted.verb == "add":

@@ -21,6 +21,7 @@ from harness.errors import BadInput, Inconclusive, StepFailed
 from harness.executor import LabExecutor, WaitTimeout
 from harness.executors.cluster import ROLLING, is_rolling
 from harness.invariants.mutations import CHANGES
+from harness.procedures.plan import is_guarded
 from harness.procedures.wanted import Wanted, make
 from harness.rehearsal import fault_catalogue, partial_heal, second_operator
 from harness.rehearsal.case import Case, PlannedFault, Position
@@ -441,7 +442,7 @@ class FaultInjector(ExecutorWrapper):
             case OperatorFault.LETS_GO:
                 self._put_back(injected, partial(second_operator.hold, held=False))
             case OperatorFault.LOCK | OperatorFault.SLOW | OperatorFault.CLOCK:
-                if self._case.wanted.procedure == "guarded":  # people and their scripts do not use that executor
+                if is_guarded(self._case.wanted.procedure):  # Runbooks and scripts do not use that executor.
                     self._lasting[hands] = injected, self._lab.now()
             case OperatorFault.DIES:
                 injected.changed = self._dead = True

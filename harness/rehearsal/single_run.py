@@ -19,7 +19,7 @@ from harness.cluster.recording import Recording
 from harness.errors import BadInput, Interrupted, NothingToDo
 from harness.executor import LabExecutor
 from harness.procedures import mutations
-from harness.procedures.plan import Plan
+from harness.procedures.plan import Plan, is_guarded, is_python_procedure
 from harness.procedures.wanted import Wanted, make
 from harness.rehearsal import fault_catalogue, partial_heal
 from harness.rehearsal.case import Case
@@ -180,10 +180,10 @@ class RehearsalRun:
         try:
             self._attempt()
             self._injector.revive()
-            if self._case.wanted.procedure == "guarded":
+            if is_guarded(self._case.wanted.procedure):
                 self._retry()
             self._quiesce()
-            if self._case.wanted.procedure == "guarded":
+            if is_guarded(self._case.wanted.procedure):
                 self._go_on()
         except NoEffect:
             return
@@ -229,7 +229,12 @@ class RehearsalRun:
             self._lab.sleep(RETRY_DELAY)
             if attempt == 1:
                 self._heal()  # the plan may wait for a machine that was lost for good
-            self._timeline.happened(self._lab.now(), "the operator runs the same command again")
+            action = "runs the same command again"
+            if self._case.hits and is_python_procedure(self._wanted.procedure) and self._wanted.function is None:
+                # Stored steps cannot adapt to a partial change, and the code that generated them was not named.
+                self._wanted = replace(self._wanted, procedure="guarded", given=None, saved=None)
+                action = "runs ovnswap resume --procedure guarded"
+            self._timeline.happened(self._lab.now(), f"the operator {action}")
             self._attempt()
 
     def _go_on(self) -> None:

@@ -14,7 +14,7 @@ from harness.cluster.forecast import Forecast
 from harness.errors import BadInput, NothingToDo
 from harness.executor import LabExecutor, WaitTimeout
 from harness.invariants import CATALOGUE, EndState, Grade, Monitor, RunContext, Violation
-from harness.procedures.plan import Plan
+from harness.procedures.plan import Plan, is_guarded, is_python_procedure
 from harness.procedures.wanted import Wanted
 from harness.rehearsal import partial_heal
 from harness.rehearsal.case import Case
@@ -62,7 +62,7 @@ class Oracle:
         self.world = RunContext(
             leaves="".join(_addresses(view, self._gone)) if case.wanted.verb != "recover" else "",
             comes="".join(_addresses(view, self._come)),
-            gated=case.wanted.procedure == "guarded",
+            gated=is_guarded(case.wanted.procedure),
             waived=case.wanted.accept_stall,
             forgiven=frozenset(_addresses(view, (*case.spec.down, *(node for _, node in case.spec.begin)))),
         )
@@ -103,6 +103,8 @@ class Oracle:
         # Half-way a plan that is granted has to go on.
         with suppress(BadInput):
             demanded |= self._changed and self._case.wanted.given is None and not plan().refusals
+        # A Python procedure that gives up partway although no fault was injected has failed.
+        demanded |= self._changed and not self._case.hits and is_python_procedure(self._case.wanted.procedure)
         if self._last == "refused" and spare >= 0 and not demanded:  # the reason says what to do
             half = f" (left half done: both databases have a majority, and can spare {spare})" * self._changed
             return Verdict.REFUSED, (self.reason + half,)

@@ -153,7 +153,7 @@ def read(
             raise _not_understood(name, unclear)
         what = "has no commands of kubectl or OVN" if typed else "has no commands"
         todo = "name a page or a script with commands; docs/runbooks.md has what is understood"
-        raise BadInput(f"{name} is no runbook: it {what}", todo=todo)
+        raise source_file.NotARunbook(f"{name} is no runbook: it {what}", todo=todo)
     if not commands:
         first = unclear[0]
         seen = f"{name}:{first.line}: none of its {len(unclear)} commands is understood, the first is {first.text[:80]}"
@@ -332,7 +332,9 @@ def _aimless(name: str, commands: Sequence[Call], unclear: Sequence[Unclear]) ->
     """The error for a file without a kick or a label, which does not say what it is for."""
     if not unclear and all(call.verb in (*LOOKS, "backup", "sleep") for call in commands):
         seen = f"{name} is no runbook: it only looks, or makes copies"
-        return BadInput(seen, why="that changes no cluster", todo=f"there is nothing to check{as_it_is(name)}")
+        return source_file.NotARunbook(
+            seen, why="that changes no cluster", todo=f"there is nothing to check{as_it_is(name)}"
+        )
     if deleted := next((call for call in commands if call.verb == "forget"), None):
         seen = f"{name}:{deleted.line}: a node is deleted, and no command kicks it"
         why = "a member of nb and sb stays one for ever; any other node does not matter to them"

@@ -27,6 +27,10 @@ _PLACEHOLDER = re.compile(r"(?<!<)<([^\s<>()&|;$`'\"=][^<>()&|;\n]*)(?<!\s)>")
 _TEMPLATE = re.compile(r"\{\{-? *[.(\[]*([\w.]+)(?:[ |\[][^{}\n]*)?\}\}")
 
 
+class NotARunbook(BadInput):
+    """The file was read completely and has no commands that change a cluster."""
+
+
 @dataclass(slots=True)
 class Typed:
     """What is to be typed, from ``line`` on. ``output`` is shown below it, ``prose`` stands above it.
@@ -74,7 +78,7 @@ def decode(data: bytes, name: str) -> str:
     if len(data) > LONGEST:
         raise BadInput(f"{name} is larger than {LONGEST >> 20} MiB", todo="name a runbook: a page or a script")
     if not data.strip():
-        raise BadInput(f"{name} is no runbook: it is empty", todo="name a page or a script with commands")
+        raise NotARunbook(f"{name} is no runbook: it is empty", todo="name a page or a script with commands")
     if data.lstrip()[:9].lower().startswith((b"<!doctype", b"<html")):
         for element in (b"head", b"script", b"style", b"svg", b"nav", b"footer"):  # no text, and often one long line
             kept, at, closing = [], 0, b"</" + element + b">"
@@ -89,7 +93,7 @@ def decode(data: bytes, name: str) -> str:
         return decoded(data).replace("\r\n", "\n").replace("\0", "")
     except UnicodeDecodeError as error:
         if b"\0" in data:
-            raise BadInput(f"{name} is no runbook: it is no text", todo="name a page or a script") from None
+            raise NotARunbook(f"{name} is no runbook: it is no text", todo="name a page or a script") from None
         line = data[: error.start].count(b"\n") + 1
         raise BadInput(f"{name}:{line}: byte {error.start} is no UTF-8 text", todo="save the file as UTF-8") from None
 

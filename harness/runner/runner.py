@@ -18,7 +18,7 @@ from harness.cluster.raft_status import TAKEN_ON as TAKEN_ON  # noqa: PLC0414
 from harness.diagnosis import forbidding
 from harness.errors import Inconclusive, Interrupted, OvnswapError, Refused, StepFailed, StoppedSafe
 from harness.executor import Executor, WaitTimeout
-from harness.procedures.plan import Plan, unknown_to_writers
+from harness.procedures.plan import Plan, is_guarded, is_python_procedure, unknown_to_writers
 from harness.procedures.ways_out import WaysOut
 from harness.runner.journal import Journal
 from harness.steps import Backup, PauseRollout, ResumeRollout, Step
@@ -129,7 +129,7 @@ class Runner:
         self._changed = False
         self._size = 0
         self._begun: Step | None = None
-        self._guards = plan.procedure == "guarded" and plan.verb in (*CHANGES, "repair")
+        self._guards = is_guarded(plan.procedure) and plan.verb in (*CHANGES, "repair")
         self._clusters: set[str | None] = set()
         self._held_before: Step | None = None
 
@@ -298,8 +298,8 @@ class Runner:
             return ""
         plan = self._plan
         returns = (plan.old or plan.new) is not None and has_way_back(plan.verb, plan.target.node)
-        back = ", ovnswap abort --back goes back" if returns else ""
-        return f"ovnswap resume goes on from here{back}"
+        back = f", ovnswap abort --back{procedure_option(plan.procedure)} goes back" if returns else ""
+        return f"ovnswap resume{procedure_option(plan.procedure)} goes on from here{back}"
 
     def _finish(self, number: int, step: Step, outcome: str, started: float, reply: str) -> None:
         ended = self._executor.now()
@@ -315,6 +315,11 @@ class Runner:
     def _tell(self, kind: str, number: int, step: Step, text: str = "") -> None:
         if self._watch is not None:
             self._watch(Progress(kind, number, len(self._plan.steps), step, self._executor.now(), text))
+
+
+def procedure_option(procedure: str) -> str:
+    """Return the option that ``resume`` and ``abort`` need for a run of ``procedure``, with a leading space, or ""."""
+    return f" --procedure {procedure}" if is_python_procedure(procedure) else ""
 
 
 def has_way_back(verb: str, node: str) -> bool:

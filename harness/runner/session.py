@@ -19,7 +19,7 @@ from harness.executor import Capability, LabExecutor, Reply
 from harness.invariants import CATALOGUE, Act, Ending, EndState, Monitor, Property, RunContext
 from harness.invariants.mutations import CHANGES, OPERATOR
 from harness.invariants.procedure import WorstMargin
-from harness.procedures.plan import Plan
+from harness.procedures.plan import Plan, is_guarded
 from harness.procedures.wanted import Wanted
 from harness.runner.executor_wrapper import Action, ExecutorWrapper
 from harness.runner.journal import Journal
@@ -210,7 +210,7 @@ class JudgedSession(Session):
             leaves = plan.old.address if plan.old is not None else ""
             comes = plan.new.address if plan.new is not None and plan.verb not in ("repair", "recover") else ""
             waived = Wanted.like(plan).accept_stall
-            context = RunContext(leaves, comes, gated=plan.procedure == "guarded", waived=waived)
+            context = RunContext(leaves, comes, gated=is_guarded(plan.procedure), waived=waived)
         self.monitor = Monitor((*CATALOGUE, *own), context)
         super().__init__(executor, Observer(executor, self.monitor))
         self._tell = tell

@@ -17,10 +17,10 @@ from itertools import islice, takewhile
 from harness import executors
 from harness.cluster import ClusterView
 from harness.cluster.spec import ClusterSpec
-from harness.errors import BadInput, PlanStale
-from harness.procedures.plan import Plan
+from harness.errors import BadInput, OvnswapError, PlanStale
+from harness.procedures.plan import Plan, is_python_procedure
 from harness.procedures.wanted import Wanted, make
-from harness.rehearsal import fault_catalogue
+from harness.rehearsal import fault_catalogue, single_run
 from harness.rehearsal.case import Case, Position
 from harness.rehearsal.control_run import Controls
 from harness.rehearsal.fault_catalogue import NamedFault
@@ -291,7 +291,25 @@ def check_plan(asked: Request) -> str:
     if plan.refusals:
         check = plan.refusals[0]
         raise BadInput(f"{check.id}: {check.seen}", why=check.why, todo=check.todo)
+    if is_python_procedure(plan.procedure):
+        _check_baseline(case)
     return plan.digest
+
+
+class BaselineFailed(OvnswapError):
+    """A Python procedure failed in a run without faults."""
+
+
+def _check_baseline(case: Case) -> None:
+    """Raise :class:`BaselineFailed` unless the procedure completes without faults.
+
+    A refusal to continue is an acceptable outcome after a fault, so runs with faults alone could pass a procedure that
+    never completes.
+    """
+    summary = single_run.run(case)
+    if summary.verdict is not single_run.Verdict.DONE:
+        seen = f"{case.wanted.procedure} failed without any injected fault, so no faults were tried"
+        raise BaselineFailed(seen, why=f"{summary.verdict.value}: {summary.reasons[0]}", todo="fix the procedure")
 
 
 def check_targets(saved: Plan, view: ClusterView) -> None:

@@ -29,6 +29,7 @@ NEVER_IMPORT_EXECUTORS = ("scenarios", "harness.procedures", "harness.steps", "h
 CLUSTER_LIBRARIES = ("kubernetes", "pytest_kind", "docker")
 MAY_IMPORT_CLUSTER_LIBRARIES = ("harness.executors.kube", "harness.executors.kind")
 MAY_PRINT = ("harness.cli", "harness.commands.output", "harness.pytest_plugin")
+MAY_PRINT += ("harness.procedures.python_procedure",)  # Redirects the output of user code to stderr.
 MAY_USE_RANDOM = ("harness.tape", "harness.lab_api.inside")  # what is inside seeds it for programs of others
 IMPURE_MODULES = (
     *("asyncio", "logging", "multiprocessing", "os", "random", "secrets", "select", "selectors", "signal", "socket"),

@@ -21,8 +21,7 @@ REMOVE = ("plan", "remove", LEAVER)
 SAVED = str(next((ROOT / "tests" / "released" / "plans").glob("*.json")))
 
 TYPED = [
-    (("lint", SAVED), "is a saved plan, not a runbook"),
-    (("gate", SAVED), "is a saved plan, not a runbook"),
+    (("lint", SAVED), "is a saved plan and not a runbook"),
     (("plan", "remove", "nowhere", *TEXT), "there is no node nowhere -> choose from: kube-ovn-control-plane, "),
     (("plan", "remove", "Bad_Name;rm", *TEXT), "is no node name"),
     (("plan", "remove", "two\nlines\x1b[31m", *TEXT), "is no node name"),

@@ -1,0 +1,51 @@
+"""Example procedures for a site with its own maintenance rules. See docs/how-to/write-a-procedure.md.
+
+Run them from the root of the repository:
+
+    ovnswap plan examples.procedures.maintenance:remove kube-ovn-control-plane3 --backend sim -v
+    ovnswap gate examples.procedures.maintenance:remove
+"""
+
+from __future__ import annotations
+
+import dataclasses
+
+from harness import ClusterView, Plan, steps
+from harness.cluster import DATABASES
+from harness.cluster.preflight import REFUSED, Check
+from harness.procedures import guarded
+
+SOAK_SECONDS = 20.0
+FREEZE_LABEL = "example.org/change-freeze"
+
+
+def remove(view: ClusterView, name: str, options: guarded.Options) -> Plan:
+    """Remove a node, and let the cluster settle after each pod restart."""
+    return _apply_site_rules(view, guarded.remove(view, name, options))
+
+
+def add(view: ClusterView, name: str, options: guarded.Options) -> Plan:
+    """Add a node, and let the cluster settle after each pod restart."""
+    return _apply_site_rules(view, guarded.add(view, name, options))
+
+
+def replace(view: ClusterView, old: str, new: str, options: guarded.Options) -> Plan:
+    """Replace a node, and let the cluster settle after each pod restart."""
+    return _apply_site_rules(view, guarded.replace(view, old, new, options))
+
+
+def _apply_site_rules(view: ClusterView, plan: Plan) -> Plan:
+    """Add a soak time after each restart and a final backup, and block the plan during a change freeze."""
+    new_steps: list[steps.Step] = []
+    for step in plan.steps:
+        new_steps.append(step)
+        if isinstance(step, steps.RollNextPod):
+            new_steps.append(steps.Sleep(SOAK_SECONDS))
+    new_steps += [steps.Backup(database) for database in DATABASES]
+
+    freezes = [
+        Check("FREEZE", REFUSED, f"{node.name} is in a change freeze", todo=f"remove the label {FREEZE_LABEL}")
+        for node in view.nodes
+        if FREEZE_LABEL in node.labels
+    ]
+    return dataclasses.replace(plan, steps=tuple(new_steps), checks=(*plan.checks, *freezes))

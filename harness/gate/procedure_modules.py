@@ -1,0 +1,128 @@
+"""Find Python procedures and their dependencies by parsing source files. Nothing is imported."""
+
+from __future__ import annotations
+
+import ast
+import os
+from collections.abc import Iterator
+from dataclasses import dataclass
+from pathlib import Path
+
+from harness.errors import BadInput
+from harness.procedures.plan import is_python_procedure
+from harness.procedures.python_procedure import VERBS, infer_verb
+
+
+@dataclass(frozen=True, slots=True)
+class Module:
+    """A parsed source file.
+
+    ``name`` is its import name from the current directory. ``imports`` has every name that it may import, including
+    parent packages. ``is_script`` is true if it has an ``if __name__ == "__main__"`` block.
+    """
+
+    path: Path
+    name: str
+    imports: frozenset[str]
+    functions: tuple[str, ...]
+    is_script: bool
+
+    @property
+    def procedures(self) -> list[str]:
+        """The ``module:function`` name of each procedure. Raises :class:`BadInput` if the module is not importable."""
+        names = [f"{self.name}:{function}" for function in self.functions]
+        if not all(map(is_python_procedure, names)):
+            todo = "use only letters, digits and underscores in its path, and do not call it guarded or documented"
+            raise BadInput(f"{self.path} defines a procedure, but has no valid module name", todo=todo)
+        return names
+
+
+def module_name(path: Path) -> str:
+    """Return the name under which ``path`` is imported from the current directory."""
+    parts = Path(os.path.relpath(path)).with_suffix("").parts
+    return ".".join(parts[:-1] if parts[-1] == "__init__" else parts)
+
+
+def parse_module(path: Path) -> Module:
+    """Parse a source file. Raise :class:`BadInput` if it is unreadable or is not valid Python."""
+    try:
+        tree = ast.parse(path.read_bytes(), str(path))
+    except (OSError, SyntaxError, ValueError, RecursionError) as error:
+        raise BadInput(f"cannot parse {path}", why=str(error), todo="fix the file") from None
+    name = module_name(path)
+    package = name if path.name == "__init__.py" else name.rpartition(".")[0]
+    imported = (package, *_imported_names(tree, package))
+    imports = frozenset(".".join(one.split(".")[:end]) for one in imported for end in range(1, one.count(".") + 2))
+    tests = (node.test for node in tree.body if isinstance(node, ast.If))
+    is_script = any(ast.unparse(test) == "__name__ == '__main__'" for test in tests)
+    # A script that calls kubectl may also have a remove() function.
+    is_library = "harness" in imports or not is_script
+    functions = (
+        tuple(dict.fromkeys(_procedure_functions(tree, uses_harness="harness" in imports))) if is_library else ()
+    )
+    return Module(path, name, imports, functions, is_script)
+
+
+def find_procedure_modules(root: Path) -> Iterator[Module]:
+    """Yield the modules below ``root`` that define a procedure. Hidden directories and virtualenvs are skipped."""
+    for directory, children, files in os.walk(root):
+        children[:] = sorted(
+            name for name in children if not name.startswith(".") and not Path(directory, name, "pyvenv.cfg").exists()
+        )
+        for name in sorted(files):
+            if name.endswith(".py") and (module := _parse_if_valid(Path(directory, name))) and module.functions:
+                yield module
+
+
+def find_dependencies(module: Module) -> set[str]:
+    """Return the names that ``module`` imports, directly or through other files below the current directory."""
+    found, pending = set(module.imports), sorted(module.imports)
+    while pending:
+        base = pending.pop().replace(".", "/")
+        for path in (Path(f"{base}.py"), Path(base or ".", "__init__.py")):
+            if dependency := _parse_if_valid(path):
+                pending += sorted(dependency.imports - found)
+                found |= dependency.imports
+    return found
+
+
+def _parse_if_valid(path: Path) -> Module | None:
+    """Return None for a missing or invalid file. The caller reports an invalid file only if it has changed."""
+    try:
+        return parse_module(path)
+    except BadInput:
+        return None
+
+
+def _imported_names(tree: ast.Module, package: str) -> Iterator[str]:
+    for node in ast.walk(tree):
+        if isinstance(node, ast.Import):
+            yield from (alias.name for alias in node.names)
+        elif isinstance(node, ast.ImportFrom):
+            parts = package.split(".")
+            parents = parts[: len(parts) - node.level + 1] if node.level else []
+            yield from (".".join(filter(None, [*parents, node.module, alias.name])) for alias in node.names)
+
+
+def _procedure_functions(tree: ast.Module, *, uses_harness: bool) -> Iterator[str]:
+    for node in tree.body:
+        if isinstance(node, ast.FunctionDef) and not node.name.startswith(("_", "test_")):
+            if (uses_harness and node.name in VERBS) or _has_procedure_signature(node):
+                yield node.name
+        elif isinstance(node, ast.Assign | ast.AnnAssign) and uses_harness:  # For example, remove = partial(...).
+            targets = node.targets if isinstance(node, ast.Assign) else [node.target]
+            yield from (target.id for target in targets if isinstance(target, ast.Name) and target.id in VERBS)
+
+
+def _has_procedure_signature(function: ast.FunctionDef) -> bool:
+    """Return whether a function takes a view and a node, and has a verb in its name or is declared to return a plan."""
+    parameters = [*function.args.posonlyargs, *function.args.args]
+    if len(parameters) < 2 or not (parameters[0].arg == "view" or _is_type(parameters[0].annotation, "ClusterView")):
+        return False
+    if any(parameter.arg == "plan" or _is_type(parameter.annotation, "Plan") for parameter in parameters):
+        return False  # A helper that modifies a plan.
+    return bool(infer_verb(function.name)) or _is_type(function.returns, "Plan")
+
+
+def _is_type(annotation: ast.expr | None, name: str) -> bool:
+    return annotation is not None and ast.unparse(annotation).strip("'").rpartition(".")[2] == name

@@ -1,0 +1,188 @@
+"""Procedures written in Python by the user, referenced as ``package.module:function``.
+
+Plans, journals and run records store only the reference as a string, and a string is never imported. Code is imported
+only through a :class:`PythonProcedure`, which is created from the command line and is never read from a file.
+"""
+
+from __future__ import annotations
+
+import inspect
+import json
+import re
+import sys
+import traceback
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, redirect_stdout
+from dataclasses import dataclass, replace
+from importlib import import_module, invalidate_caches
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from harness.cluster import ClusterView
+from harness.errors import BadInput, ExitCode, OvnswapError
+from harness.procedures.plan import PYTHON_REFERENCE, Plan, load
+from harness.steps import Step
+
+if TYPE_CHECKING:
+    from harness.procedures.guarded import Options
+
+VERBS = ("remove", "add", "replace")
+"""The membership changes that a Python procedure can implement."""
+
+HOW_TO = "see docs/how-to/write-a-procedure.md"
+_OUR_PACKAGE = Path(__file__).parents[1]
+
+
+class ProcedureError(OvnswapError):
+    """A Python procedure cannot be imported, raised an exception or returned an invalid plan.
+
+    This is not a :class:`BadInput`, because the gate skips the clusters for which planning raises that error.
+    """
+
+    exit_code = ExitCode.USAGE
+
+
+class ProcedureNotNamed(BadInput):
+    """A stored plan or run refers to a Python procedure that the user did not name on the command line."""
+
+
+def infer_verb(function: str) -> str:
+    """Return the verb in a function name such as ``remove`` or ``remove_slowly``, or "" unless there is exactly one."""
+    verbs = [verb for verb in VERBS if verb in function.split("_")]
+    return verbs[0] if len(verbs) == 1 else ""
+
+
+@dataclass(frozen=True, slots=True)
+class PythonProcedure:
+    """A function that the user named, and the directory to import it from.
+
+    The object holds only strings, so it can be sent to a worker process, which imports the function itself.
+    """
+
+    module: str
+    function: str
+    directory: str
+
+    def __str__(self) -> str:
+        return f"{self.module}:{self.function}"
+
+    @classmethod
+    def from_argument(cls, argument: str) -> PythonProcedure:
+        """Parse a command-line argument. Do not call this with a name that comes from a file or from the cluster."""
+        if not PYTHON_REFERENCE.fullmatch(argument):
+            raise BadInput(f"invalid procedure {argument!r}", todo="use the form package.module:function")
+        module, _, function = argument.partition(":")
+        return cls(module, function, str(Path.cwd()))
+
+    def resolve_verb(self, requested: str = "") -> str:
+        """Return ``requested``, or else the verb in the function's name. Raise :class:`BadInput` if it is invalid."""
+        if requested and requested not in VERBS:
+            raise BadInput(f"a Python procedure cannot {requested}", todo=f"use {self} with {', '.join(VERBS)}")
+        if verb := requested or infer_verb(self.function):
+            return verb
+        why = "the function name must contain exactly one of remove, add and replace"
+        raise BadInput(f"cannot infer the verb of {self}", why=why, todo=f"add --verb {'|'.join(VERBS)}")
+
+    def load(self) -> Callable[..., object]:
+        """Import the module and return the function. Raise :class:`ProcedureError` if that fails."""
+        try:
+            with redirect_stdout(sys.stderr):  # Keep a print() in the user's code out of JSON output.
+                module = sys.modules.get(self.module)
+                if module is None:
+                    with _search_first(self.directory):
+                        module = import_module(self.module)
+        except (Exception, SystemExit) as error:
+            todo = "fix the module, or install what it imports"
+            if isinstance(error, ModuleNotFoundError) and f"{self.module}.".startswith(f"{error.name}."):
+                todo = f"run ovnswap in the directory that contains {self.module.replace('.', '/')}.py"
+            raise ProcedureError(f"cannot import {self.module}", why=self._describe(error), todo=todo) from error
+        function: object = getattr(module, self.function, None)
+        if not callable(function):
+            why = f"the module was loaded from {getattr(module, '__file__', None) or 'a directory'}"
+            raise ProcedureError(f"function {self.function} not found in {self.module}", why=why, todo="check the name")
+        return function
+
+    def accepts_options(self, verb: str) -> bool:
+        """Return whether the function takes ``options``. Raise :class:`ProcedureError` for an invalid signature."""
+        required = ("view", "old", "new") if verb == "replace" else ("view", "name")
+        function = self.load()
+        for parameters in ((*required, "options"), required):
+            try:
+                inspect.signature(function).bind(*parameters)
+            except (TypeError, ValueError):
+                continue
+            return parameters != required
+        todo = f"define it as {self.function}({', '.join(required)}, options)"
+        raise ProcedureError(f"{self} has the wrong signature for {verb}", todo=todo)
+
+    def call(self, verb: str, view: ClusterView, nodes: tuple[str, ...], options: Options) -> Plan:
+        """Call the function and return its plan, labelled with this procedure's name.
+
+        An :class:`OvnswapError` from the function is passed on. Any other failure raises :class:`ProcedureError`.
+        """
+        arguments = (view, *nodes, options) if self.accepts_options(verb) else (view, *nodes)
+        try:
+            with redirect_stdout(sys.stderr):
+                result = self.load()(*arguments)
+        except OvnswapError:
+            raise
+        except (Exception, SystemExit) as error:
+            todo = "fix the function; ovnswap --debug shows the traceback"
+            raise ProcedureError(f"{self} raised {self._describe(error)}", todo=todo) from error
+        if not isinstance(result, Plan):
+            seen = f"{self} returned {type(result).__name__} instead of a Plan"
+            raise ProcedureError(seen, todo=f"return a harness.Plan; {HOW_TO}")
+        with self.validating():
+            return _normalize(replace(result, procedure=str(self)), view)
+
+    @contextmanager
+    def validating(self) -> Iterator[None]:
+        """Report an exception that is raised while the function's plan is inspected as an invalid plan."""
+        try:
+            yield
+        except Exception as error:
+            why = error.seen if isinstance(error, OvnswapError) else self._describe(error)
+            raise ProcedureError(f"{self} returned an invalid plan", why=why, todo=HOW_TO) from error
+
+    def _describe(self, error: BaseException) -> str:
+        """Format an exception as one line, with the innermost location in the user's code."""
+        text = " ".join(f"{type(error).__name__}: {error}".split()).removesuffix(":")[:300]
+        for frame in reversed(traceback.extract_tb(error.__traceback__)):
+            path = Path(frame.filename)
+            is_library = path.is_relative_to(_OUR_PACKAGE) or "site-packages" in path.parts
+            if path.is_relative_to(self.directory) and not is_library:
+                return f"{text} at {path.relative_to(self.directory)}:{frame.lineno}"
+        return text
+
+
+@contextmanager
+def _search_first(directory: str) -> Iterator[None]:
+    """Put ``directory`` first in ``sys.path`` for one import, and leave it last afterwards.
+
+    The procedure can then still import its own modules lazily, but they cannot shadow ovnswap's dependencies.
+    """
+    sys.path.insert(0, directory)
+    invalidate_caches()
+    try:
+        yield
+    finally:
+        if directory in sys.path:
+            sys.path.remove(directory)
+        if directory not in sys.path:
+            sys.path.append(directory)
+
+
+def _normalize(plan: Plan, view: ClusterView) -> Plan:
+    """Return the plan as it would be read back from a file, so that a saved copy behaves the same way.
+
+    Raise :class:`BadInput` for a step that is not built in, because loading it would require the user's code.
+    """
+    plan = replace(plan, steps=tuple(plan.steps))
+    for number, step in enumerate(plan.steps, 1):
+        if not isinstance(step, Step) or not re.match(r"harness\.steps\.", type(step).__module__):
+            raise BadInput(f"step {number} is a {type(step).__name__}, not an instance of a class in harness.steps")
+    loaded = load(json.dumps(plan.as_dict()), "the result")
+    for number, step in enumerate(loaded.steps, 1):
+        if not (step.title and step.commands(view) is not None):
+            raise BadInput(f"step {number} cannot be displayed")
+    return replace(loaded, bound=None, lab=None)
