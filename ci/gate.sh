@@ -1,50 +1,84 @@
 #!/usr/bin/env bash
-# gate.sh BASE DIRECTORY [OPTIONS of ovnswap gate]: gate every runbook below DIRECTORY that differs from the commit BASE,
-# each against what it was there; of a page with two procedures, both. Plain git and ovnswap: works in any CI.
-# Exit code: 1 if one failed, else the last that is not 0 (2 can't be read, 7 too little was tried), else 0.
-# Files that ovnswap takes for no runbook, such as a README, are left out, each with a line that says so.
-# Reports go to gate-report/, one directory for each runbook. OVNSWAP_COMMAND is how ovnswap is called.
+# gate.sh BASE DIRECTORY [OPTIONS of ovnswap gate]
+#
+# Gate every runbook, saved plan and Python procedure below DIRECTORY that differs from the commit BASE, and compare it
+# with its version in BASE. A Python procedure is also gated if a module that it imports has changed. Run this from the
+# root of the repository. It needs only git and ovnswap, so it works in any CI system.
+#
+# A changed file is skipped only if ovnswap finds that it cannot change a cluster, such as a README.
+# Exit code: 1 if a gate failed, else the last non-zero code (2: a file cannot be evaluated, 7: too few runs), else 0.
+# Reports are written to gate-report/, one directory per subject. Set OVNSWAP_COMMAND to change how ovnswap is called.
 set -uo pipefail
 
-if [ $# -lt 2 ]; then
-  echo "usage: gate.sh BASE DIRECTORY [OPTIONS of ovnswap gate]" >&2
+die() {
+  echo "gate.sh: $1" >&2
   exit 2
-fi
+}
+
+[ $# -ge 2 ] || die "usage: gate.sh BASE DIRECTORY [OPTIONS of ovnswap gate]"
 base=$1 directory=$2
 shift 2
 read -ra command <<<"${OVNSWAP_COMMAND:-ovnswap}"
-git rev-parse --quiet --verify "$base^{commit}" >/dev/null || { echo "gate.sh: no commit $base: fetch it first" >&2; exit 2; }
+git rev-parse --quiet --verify "$base^{commit}" >/dev/null || die "commit $base not found -> fetch it first"
+[ -z "$(git rev-parse --show-prefix)" ] || die "not in the root of the repository -> run it from there"
 
-mapfile -d '' -t changed < <(git diff -z --name-only --diff-filter=AMR "$base" -- "$directory")
-worst=0 number=0
-old=$(mktemp -d)
+old=$(mktemp -d) || exit 2
 trap 'rm -rf "$old"' EXIT
+git diff -z --name-only --no-renames "$base" -- "$directory" >"$old/changed" || die "git diff failed"
+mapfile -d '' -t changed <"$old/changed"
+
+worst=0
+record() {
+  [ "$1" = 0 ] || [ $worst = 1 ] || worst=$1
+}
+
+# Ask about one file at a time, so that a file that cannot be evaluated does not hide the verdicts on the others.
+subjects=()
+declare -A listed
 for file in "${changed[@]}"; do
-  said=$("${command[@]}" lint "$file" --verb all 2>&1 >/dev/null | tail -1)
-  case $?:$said in
-    "2:ovnswap: $file is no runbook: "* | "2:ovnswap: $file is a saved plan, "*)
-      echo "gate.sh: left out: ${said#ovnswap: }"
-      continue
-      ;;
-  esac
-  number=$((number + 1))
-  against=()
-  if git cat-file -e "$base:$file" 2>/dev/null; then
-    mkdir -p "$old/$number"
-    git show "$base:$file" >"$old/$number/${file##*/}"
-    against=(--against "$old/$number/${file##*/}")
+  [[ $file != -* ]] || file=./$file
+  if ! affected=$("${command[@]}" gate --list-affected "$directory" "$file"); then
+    echo "gate.sh: $file was not evaluated" >&2
+    record 2
+    continue
   fi
-  "${command[@]}" gate "$file" "${against[@]}" --verb all --report "gate-report/$number-${file##*/}" "$@"
-  code=$?
-  # A page that could not be read before has nothing to be compared with.
-  if [ $code = 2 ] && [ ${#against[@]} -gt 0 ]; then
-    "${command[@]}" lint "${against[1]}" --verb all >/dev/null 2>&1
-    if [ $? = 2 ]; then
-      "${command[@]}" gate "$file" --verb all --report "gate-report/$number-${file##*/}" "$@"
-      code=$?
+  while IFS= read -r subject; do
+    [ -z "$subject" ] || [ -n "${listed[$subject]:-}" ] || subjects+=("$subject")
+    [ -z "$subject" ] || listed[$subject]=1
+  done <<<"$affected"
+done
+
+number=0
+for subject in "${subjects[@]}"; do
+  number=$((number + 1))
+  previous=
+  if [ -e "$subject" ]; then
+    if git cat-file -e "$base:$subject" 2>/dev/null; then
+      previous=$old/$number/${subject##*/}
+      mkdir -p "$old/$number" && git show "$base:$subject" >"$previous" || die "cannot read $subject from $base"
+    fi
+  else
+    # Both versions of a Python procedure are imported by one process, so the old one gets the package name gate_base.
+    module=${subject%:*}
+    if git cat-file -e "$base:${module//.//}.py" 2>/dev/null || git cat-file -e "$base:${module//.//}" 2>/dev/null; then
+      if [ ! -d "$old/python" ]; then
+        mkdir -p "$old/python/gate_base"
+        git archive "$base" -- "$directory" | tar -x -C "$old/python/gate_base" || die "cannot read $directory from $base"
+        export PYTHONPATH=${PYTHONPATH:+$PYTHONPATH:}$old/python
+      fi
+      previous=gate_base.$subject
     fi
   fi
-  [ $code = 0 ] || [ $worst = 1 ] || worst=$code
+  name=${subject##*/}
+  options=(--verb all --report "gate-report/$number-${name//:/-}" "$@")
+  "${command[@]}" gate "$subject" ${previous:+--against "$previous"} "${options[@]}"
+  code=$?
+  if [ $code = 2 ] && [ -n "$previous" ]; then
+    echo "gate.sh: cannot compare $subject with its version in $base; gating it alone"
+    "${command[@]}" gate "$subject" "${options[@]}"
+    code=$?
+  fi
+  record $code
 done
-[ $number -gt 0 ] || echo "gate.sh: no runbook below $directory differs from $base"
+[ $number -gt 0 ] || [ $worst != 0 ] || echo "gate.sh: no procedure below $directory differs from $base"
 exit $worst

@@ -2,16 +2,20 @@
 
 from __future__ import annotations
 
+import json
 import os
 import re
 import shlex
 import shutil
 import subprocess
 import sys
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
 from support_cli import SIM, ovnswap
+
+from harness import plan_from_text
 
 yaml = pytest.importorskip("yaml", reason="PyYAML is missing: pip install 'ovnswap[kube]'")
 pytestmark = pytest.mark.skipif(shutil.which("git") is None, reason="needs git: apt-get install git")
@@ -84,9 +88,8 @@ def test_a_pull_request_that_changes_no_runbook_passes(repository: Path) -> None
     git(repository, "add", "runbooks")
     done = gated(repository)
     assert done.returncode == 0
-    left_out, none = done.stdout.splitlines()
-    assert left_out.startswith("gate.sh: left out: runbooks/README.md is no runbook: it has no commands -> ")
-    assert none == "gate.sh: no runbook below runbooks differs from origin/main"
+    assert "runbooks/README.md" in done.stderr
+    assert not (repository / "gate-report").exists()
 
 
 KICK = "kubectl ko nb kick 3f0a"
@@ -112,31 +115,109 @@ OTHERS = {
 }
 
 
-def test_ovnswap_says_which_files_are_runbooks(repository: Path) -> None:
-    for name, text in {**CHANGED, **OTHERS}.items():
-        (repository / "runbooks" / name).write_text(text, encoding="utf-8")
+PROCEDURE = """from harness import procedures
+from . import rules
+
+def remove(view, name):
+    return rules.adjust(procedures.guarded.remove(view, name))
+"""
+NO_SB_KICK = """import dataclasses
+
+def adjust(plan):
+    return dataclasses.replace(plan, steps=[step for step in plan.steps if "from sb" not in step.title])
+"""
+
+
+def write_files(directory: Path, files: dict[str, str]) -> None:
+    for name, text in files.items():
+        (directory / "runbooks" / name).write_text(text, encoding="utf-8")
+
+
+def list_affected(*names: str) -> tuple[int, list[str]]:
+    result = ovnswap("gate", "--list-affected", "runbooks", *(f"runbooks/{name}" for name in names))
+    return result.exit_code, result.stdout.split()
+
+
+@pytest.fixture
+def project(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
+    (tmp_path / "runbooks").mkdir()
+    monkeypatch.chdir(tmp_path)
+    return tmp_path
+
+
+def test_list_affected_skips_only_files_without_cluster_changes(project: Path) -> None:
+    write_files(project, {**CHANGED, **OTHERS})
+    assert list_affected(*CHANGED, *OTHERS) == (0, [f"runbooks/{name}" for name in CHANGED])
+
+
+def test_list_affected_lists_script_that_only_calls_another(project: Path) -> None:
+    write_files(project, {"main.sh": "#!/bin/sh\npython3 swap.py\n", "swap.py": CHANGED["swap.py"]})
+    assert list_affected("main.sh") == (0, ["runbooks/main.sh"])
+
+
+@pytest.mark.parametrize("name", ["plan.json", "plan.yaml"])
+def test_list_affected_lists_saved_plan_even_if_damaged(project: Path, name: str) -> None:
+    path = project / "runbooks" / name
+    assert ovnswap("plan", "remove", "kube-ovn-control-plane3", *SIM, "-f", str(path)).exit_code == 0
+    text = path.read_text(encoding="utf-8")
+    for content in (text, text[:100], text.replace("Plan", "Plam")):
+        path.write_text(content, encoding="utf-8")
+        assert list_affected(name) == (0, [f"runbooks/{name}"])
+
+
+@pytest.mark.parametrize("changed", ["ours.py", "rules.py", "limits.py", "deleted.py", "__init__.py"])
+def test_list_affected_finds_procedure_through_imports(project: Path, changed: str) -> None:
+    unrelated = "import harness\nraise SystemExit(1)\ndef add(view, name): ...\n"
+    rules = "import harness, runbooks.limits\nfrom .deleted import adjust\n"
+    write_files(
+        project, {"ours.py": PROCEDURE, "rules.py": rules, "limits.py": "", "__init__.py": "", "b.py": unrelated}
+    )
+    both = ["runbooks.b:add"] * (changed == "__init__.py")
+    assert list_affected(changed) == (0, [*both, "runbooks.ours:remove"])
+
+
+@pytest.mark.parametrize(
+    ("name", "text"),
+    [
+        ("syntax.py", "def remove(:"),
+        ("unnamed.py", "import harness\ndef drain(cluster, name): ...\n"),
+        ("not-a-module.py", PROCEDURE),
+        ("runbook.pdf", "%PDF\0"),
+    ],
+)
+def test_list_affected_fails_for_file_it_cannot_evaluate(project: Path, name: str, text: str) -> None:
+    write_files(project, {name: text})
+    assert list_affected(name) == (2, [])
+
+
+def test_script_fails_for_file_it_cannot_evaluate(repository: Path) -> None:
+    write_files(repository, {"ours.py": "def remove(:"})
     git(repository, "add", ".")
-    judge = repository.parent / "judge"
-    judge.write_text(
-        f'#!/bin/sh\n[ $1 = gate ] && echo "gated: $2" && exit 1\nexec {sys.executable} -m harness.cli "$@"\n'
-    )
-    judge.chmod(0o755)
-    env = {**os.environ, "OVNSWAP_COMMAND": str(judge), "PYTHONPATH": str(ROOT)}
-    done = subprocess.run(
-        ["ci/gate.sh", "origin/main", "runbooks"],
-        cwd=repository,
-        env=env,
-        capture_output=True,
-        text=True,
-        timeout=300,
-        check=False,
-    )
+    assert gated(repository).returncode == 2
+
+
+@pytest.mark.slow
+def test_script_fails_for_saved_plan_without_sb_kick(repository: Path) -> None:
+    plan = plan_from_text(ovnswap("plan", "remove", "kube-ovn-control-plane3", *SIM, "-o", "json").stdout)
+    wrong = replace(plan, steps=tuple(step for step in plan.steps if "from sb" not in step.title))
+    write_files(repository, {"plan.json": json.dumps(wrong.as_dict(), indent=2)})
+    git(repository, "add", ".")
+    done = gated(repository)
     assert done.returncode == 1
-    said = [line.split() for line in done.stdout.splitlines()]
-    assert {words[1] for words in said if words[0] == "gated:"} == {f"runbooks/{name}" for name in CHANGED}
-    assert {words[3] for words in said if words[:3] == ["gate.sh:", "left", "out:"]} == {
-        f"runbooks/{name}" for name in OTHERS
-    }
+    assert "::error file=runbooks/plan.json,line=" in done.stdout
+
+
+@pytest.mark.slow
+def test_script_compares_python_procedure_with_base_when_helper_changes(repository: Path) -> None:
+    write_files(repository, {"ours.py": PROCEDURE, "rules.py": "def adjust(plan):\n    return plan\n"})
+    git(repository, "add", ".")
+    git(repository, "commit", "-qm", "procedure")
+    git(repository, "update-ref", "refs/remotes/origin/main", "HEAD")
+    write_files(repository, {"rules.py": NO_SB_KICK})
+    assert gated(repository).returncode == 1
+    report = repository / "gate-report" / "1-runbooks.ours-remove" / "gate.json"
+    (subject,) = json.loads(report.read_text(encoding="utf-8"))["subjects"]
+    assert subject["against"]["worse"], "the base must use its own version of the helper"
 
 
 def test_a_runbook_that_became_worse_fails_with_annotations_a_summary_and_reports(repository: Path) -> None:
