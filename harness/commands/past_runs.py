@@ -96,11 +96,22 @@ def change_on(executor: KubernetesExecutor, view: ClusterView) -> Change | None:
 
 
 def last_left(work: Session) -> RunRecord:
-    """The run that has left something to do. Raises :class:`NothingToDo` if the cluster remembers none."""
+    """Return the run to resume or roll back. Raises :class:`NothingToDo` if the cluster has recorded none."""
     record = run_record.unfinished(work.lock.runs)
+    # status hides an open run that has no work left. Once other runs have followed it, the operator cannot mean it.
+    if record is not None and record != work.lock.runs[-1] and _has_no_work_left(record, work.executor):
+        record = None
     if record is None:
         raise NothingToDo("no run has left anything to do on this cluster", todo="ovnswap status")
     return record
+
+
+def _has_no_work_left(record: RunRecord, executor: KubernetesExecutor) -> bool:
+    try:
+        make_reference_plan(Wanted.of(record), executor.view(), executor.files)
+    except OvnswapError as error:
+        return isinstance(error, NothingToDo)
+    return False
 
 
 def record_in(path: Path, uid: str | None = None) -> RunRecord:

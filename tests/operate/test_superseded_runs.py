@@ -33,8 +33,8 @@ def test_stopped_run_does_not_supersede_open_run() -> None:
 
 @pytest.mark.parametrize(
     "later",
-    [RunRecord("2", "replace", "a", "b", state=DONE)],
-    ids=["replace"],
+    [RunRecord("2", "replace", "a", "b", state=DONE), RunRecord("2", "repair", "a", state=DONE)],
+    ids=["replace", "repair"],
 )
 def test_abort_back_keeps_member_added_by_older_run(operators: Operators, later: RunRecord) -> None:
     """The older run was killed in its last step, so it is open although ``status`` does not show it."""
