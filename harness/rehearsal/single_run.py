@@ -13,16 +13,17 @@ from collections.abc import Callable
 from contextlib import closing, suppress
 from dataclasses import dataclass, replace
 
-from harness.cluster import DATABASES, ClusterView, Database
+from harness.cluster import CENTRAL, DATABASES, ClusterView, Database
 from harness.cluster.client_history import History
 from harness.cluster.recording import Recording
 from harness.errors import BadInput, Interrupted, NothingToDo
-from harness.executor import LabExecutor
+from harness.executor import LabExecutor, WaitTimeout
 from harness.procedures import mutations
 from harness.procedures.plan import Plan, is_guarded, is_python_procedure
 from harness.procedures.wanted import Wanted, make
 from harness.rehearsal import fault_catalogue, partial_heal
 from harness.rehearsal.case import Case
+from harness.rehearsal.fault_catalogue import OperatorFault
 from harness.rehearsal.fault_context import FaultContext
 from harness.rehearsal.fault_injection import Comes, FaultInjector, NoEffect
 from harness.rehearsal.lab_setup import opened
@@ -257,6 +258,7 @@ class RehearsalRun:
             self._lab.sleep(max((fault_catalogue.named(hit.trouble).lasts for hit in self._case.hits), default=0.0))
         self._heal()
         self._injector.await_others(SECOND_OPERATOR_TIMEOUT)
+        self._await_foreign_rollout()
         over = self._lab.now()
         if not self._converges() and not self._led():
             # Without chance, election timers may collide for ever. Real ones are drawn anew each time.
@@ -265,6 +267,22 @@ class RehearsalRun:
             self._converges()
         if self._lab.now() > over:
             self._lab.sleep(WRITE_TIMEOUT)  # a client that waited for a leader can write again by then
+
+    def _await_foreign_rollout(self) -> None:
+        """Wait for a rollout that the template fault started, because the cluster looks healthy between two pods."""
+        if not any(fault_catalogue.named(hit.trouble).hands is OperatorFault.TEMPLATE for hit in self._case.hits):
+            return
+
+        def has_finished() -> bool:
+            self._timeline.observe(view := self._lab.view())
+            central = view.workload(CENTRAL)
+            if central is None or central.paused:
+                return True
+            return central.updated == central.current == central.ready == central.replicas
+
+        self._lab.sleep(self._lab.timing.poll)  # The Deployment's status does not reflect the new template at first.
+        with suppress(WaitTimeout):  # The verdict reports a rollout that is stuck.
+            self._lab.wait(has_finished, CONVERGENCE_TIMEOUT, f"the rollout of {CENTRAL} to finish")
 
     def _heal(self) -> None:
         """End all faults, or only the faults of the nodes that the tape draws."""

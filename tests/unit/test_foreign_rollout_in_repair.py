@@ -38,3 +38,7 @@ def test_foreign_pause_does_not_exempt_other_violation(paused: RunSummary) -> No
 def test_foreign_pause_does_not_exempt_procedure_that_controls_rollout(paused: RunSummary) -> None:
     removal = replace(paused.case, wanted=Wanted("guarded", "remove", NODE), spec=ClusterSpec())
     assert Controls().judged(replace(paused, case=removal)).verdict is Verdict.STUCK
+
+
+def test_repair_is_evaluated_after_foreign_rollout_has_finished() -> None:
+    assert rehearse_repair("3:before:template").verdict is Verdict.DONE
