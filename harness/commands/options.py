@@ -176,8 +176,8 @@ def output_options(*forms: str) -> Decorator:
     """``-o`` with ``forms`` and ``-f``. Where there is JSON, the same can be had as YAML."""
     choice = click.Choice((*forms, *(["yaml"] if "json" in forms else [])))
     return together(
-        click.option("-o", "--output", "form", type=choice, callback=_as_json, help=f"Default: {forms[0]}."),
-        click.option("-f", "--file", "path", type=PATH, metavar="PATH", help="Write there, not to stdout."),
+        shared_option("-o", "--output", "form", type=choice, callback=_as_json, help=f"Default: {forms[0]}."),
+        shared_option("-f", "--file", "path", type=PATH, metavar="PATH", help="Write there, not to stdout."),
     )
 
 
