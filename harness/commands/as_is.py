@@ -34,7 +34,7 @@ from harness.report.rehearsal import story_lines, summary_data
 from harness.runbook import Runbook, Written, WrittenFor
 from harness.runbook.listener import branches
 from harness.runbook.player import READS
-from harness.runbook.source_file import command_of, decode
+from harness.runbook.source_file import command_of, decode, read_bytes
 from harness.search.fault_plans import in_rounds
 from harness.search.receipt import FIRST_ROUND, SPOKEN, extent_of
 from harness.search.rehearse import Words
@@ -232,7 +232,7 @@ def case_of(path: Path, spec: ClusterSpec, seed: int | None, arguments: Sequence
 
 def asked_for(context: click.Context, path: Path, spec: ClusterSpec, verb: str, node: str) -> tuple[Script, Case]:
     """What ``rehearse --as-is`` runs, and where. With a ``node`` the file is played for that one, as by the gate."""
-    arguments, data = context.meta[ARGUMENTS], path.read_bytes()
+    arguments, data = context.meta[ARGUMENTS], read_bytes(path)
     if not node:
         script = Script(path, arguments, runbook.only(data, str(path), verb) if verb else b"")
         return script, case_of(path, spec, None, arguments, verb)

@@ -15,7 +15,7 @@ from harness.commands.help_text import SectionCommand
 from harness.commands.output import say
 from harness.errors import BadInput, ExitCode
 from harness.runbook.markdown_page import rollback
-from harness.runbook.source_file import LONGEST, called, command_of
+from harness.runbook.source_file import LONGEST, called, command_of, read
 from harness.util.terminal_text import decoded_ascii
 
 VERDICTS = {
@@ -106,9 +106,7 @@ def _command(name: str) -> list[str]:
 
 def calls_others(name: str) -> bool:
     """Whether a program that can be run here calls files beside it, which may hold its commands."""
-    return not unavailable(name) and bool(
-        called(Path(name), Path(name).read_text(encoding="utf-8", errors="replace"))[1]
-    )
+    return not unavailable(name) and bool(called(Path(name), read(Path(name)))[1])
 
 
 def to_fill_in(data: bytes) -> str:

@@ -46,6 +46,7 @@ from harness.rehearsal.fault_catalogue import FAULTS, ROLES
 from harness.rehearsal.lab_setup import opened
 from harness.report import data
 from harness.report.rehearsal import replay, story_lines, summary_data
+from harness.runbook import source_file
 from harness.runbook.plan_export import is_export
 from harness.search import fault_plans, receipt
 from harness.search.rehearse import BaselineFailed, Request, Words, wanted_by
@@ -265,7 +266,7 @@ def _run_as_is(context: click.Context, file: str, verb: str | None, node: str) -
         raise BadInput(f"{stray[0]} has no effect with --as-is", why="a script has no steps", todo="leave it out")
     given = RehearseOptions.of(context.params)
     check_writable(given.path)
-    source = _source(context, given, None, Path(file).read_bytes())
+    source = _source(context, given, None, source_file.read_bytes(Path(file)))
     if source.backend != "sim":
         raise BadInput("a script is run against a simulated cluster", todo="leave out --backend")
     with held():

@@ -12,10 +12,13 @@ from pathlib import Path
 from harness.errors import BadInput
 from harness.runbook.wrappers import script_in
 from harness.shell import grammar
+from harness.util.bounded_read import MIB, read_bounded
 from harness.util.terminal_text import decoded
 
 LONGEST = 1024 * 1024
 """Bytes of a runbook: the page has ten thousand, so whoever names something bigger has named the wrong file."""
+MAX_PROGRAM_BYTES = 256 * MIB
+"""The size limit for a file that is run, which can be a compiled program."""
 LONGEST_LINE = 8192
 """Bytes of a line: an exported step has some hundred."""
 LARGEST, MOST = 200_000, 200
@@ -164,4 +167,10 @@ def moved(text: str, names: Iterable[str]) -> str:
 
 
 def read(path: Path) -> str:
-    return path.read_bytes().decode(errors="replace")  # with its carriage returns, which bash takes for words
+    """Return the text of a script. Carriage returns are kept, because bash treats them as part of a word."""
+    return read_bytes(path).decode(errors="replace")
+
+
+def read_bytes(path: Path) -> bytes:
+    """Return the content of a script or program. Raises :class:`BadInput` if it is too large."""
+    return read_bounded(path, MAX_PROGRAM_BYTES, "a program")

@@ -54,6 +54,14 @@ def test_command_refuses_oversized_journal(command: str, oversized: Path) -> Non
     assert ovnswap(command, str(oversized)).exit_code == ExitCode.USAGE
 
 
+@pytest.mark.parametrize("command", [("rehearse", "--as-is"), ("lint",)])
+def test_command_refuses_oversized_script(command: tuple[str, ...], oversized: Path) -> None:
+    with oversized.open("r+") as file:
+        file.write("#!/bin/sh\n")
+    script = oversized.rename(oversized.with_name("script.sh"))
+    assert ovnswap(command[0], str(script), *command[1:]).exit_code == ExitCode.USAGE
+
+
 def test_history_list_skips_oversized_journal(oversized: Path, tmp_path: Path) -> None:
     assert ovnswap("history", env={"XDG_STATE_HOME": str(tmp_path)}).exit_code == ExitCode.OK
 
