@@ -42,6 +42,11 @@ class Reporter(AbstractContextManager["Reporter"]):
         self._margins = dict(values)
 
 
+def _indented_log(progress: Progress) -> str:
+    """Format a ``restarted`` event as its heading followed by the indented log lines."""
+    return "\n    ".join(map(clean, progress.text.split("\n")))
+
+
 class PlainReporter(Reporter):
     """One line for each thing that happened."""
 
@@ -51,6 +56,10 @@ class PlainReporter(Reporter):
     def __call__(self, progress: Progress) -> None:
         if progress.kind == "started" and progress.step.read_only:
             return  # its outcome follows, and there is nothing that could go wrong in between
+        if progress.kind == "restarted":
+            for line in f"[{progress.at:6.1f} s] {_indented_log(progress)}".split("\n"):
+                self._say(line)
+            return
         text = clean(progress.text.split("\n")[0]) if progress.kind in ("waiting", "failed", "done") else ""
         place = f"{progress.number:>{len(str(progress.total))}}/{progress.total}"
         line = f"[{progress.at:6.1f} s] {place} {progress.kind:<8} {clean(progress.step.title)}"
@@ -110,6 +119,9 @@ class LiveReporter(Reporter):
         self._live.stop()
 
     def __call__(self, progress: Progress) -> None:
+        if progress.kind == "restarted":  # Print above the live area, so that the log stays on the screen.
+            self._live.console.print(_indented_log(progress), markup=False, highlight=False, emoji=False)
+            return
         if progress.kind == "started":
             self._step_began = self._clock()
         self._current = progress.number - 1

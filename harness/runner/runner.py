@@ -21,6 +21,8 @@ from harness.executor import Executor, WaitTimeout
 from harness.procedures.plan import Plan, is_guarded, is_python_procedure, unknown_to_writers
 from harness.procedures.ways_out import WaysOut
 from harness.runner.journal import Journal
+from harness.runner.pod_restarts import RestartWatcher
+from harness.runner.start_guard import StartGuard
 from harness.steps import Backup, PauseRollout, ResumeRollout, Step
 from harness.steps.leadership import hand_over
 from harness.steps.rollout import hold
@@ -76,7 +78,11 @@ class RunResult:
 
 @dataclass(frozen=True, slots=True)
 class Progress:
-    """An event for observers: ``kind`` is started, waiting, done, skipped or failed."""
+    """An event for observers: ``kind`` is started, waiting, restarted, done, skipped or failed.
+
+    A ``restarted`` event reports an ovn-central pod that restarted during the step. Its ``text`` is a heading followed
+    by the last lines of the pod's log.
+    """
 
     kind: str
     number: int
@@ -119,19 +125,26 @@ class Runner:
         pace: Pace = Pace(),
         control: Control | None = None,
     ) -> None:
-        self._executor = executor
+        # Other procedures are run as written, so that a rehearsal shows their own faults.
+        protected = is_guarded(plan.procedure) or plan.procedure == "guided"
+        self._executor = StartGuard(executor, self._report_restarts, enabled=protected)
+        self._watched: tuple[int, Step, RestartWatcher] | None = None
         self._plan = plan
         self._journal = journal
         self._watch = watch
         self._pace = pace
         self._control = control
         self._outcomes: list[StepOutcome] = []
-        self._changed = False
+        self._has_acted = False
         self._size = 0
         self._begun: Step | None = None
         self._guards = is_guarded(plan.procedure) and plan.verb in (*CHANGES, "repair")
         self._clusters: set[str | None] = set()
         self._held_before: Step | None = None
+
+    @property
+    def _changed(self) -> bool:
+        return self._has_acted or self._executor.transfers > 0
 
     def run(self) -> RunResult:
         """Run every step.
@@ -205,18 +218,23 @@ class Runner:
             return
         if self._journal is not None:  # otherwise nobody reads the commands
             self._note("step", number=number, step=step.as_dict(), commands=list(step.commands(view)), at=started)
+        restarts = RestartWatcher(self._executor, view)
+        self._watched = number, step, restarts
         try:
-            reply = self._do(number, step, view)
+            reply = self._do(number, step, view if step.read_only else self._executor.settle(view))
         except (WaitTimeout, OvnswapError) as error:
             self._finish(number, step, "failed", started, str(error))
             if isinstance(error, OvnswapError):
                 raise
             seen, why, todo = str(error), f"step {step.title!r} is not done", self._advice()
+            seen += f"; {restarts.latest.summary}" if restarts.latest is not None else ""
             if not self._changed:
                 raise Refused(seen, why=f"{why}, and nothing was changed yet", todo=todo) from error
             if step.repeatable:
                 raise Inconclusive(seen, why="whether the change will still happen is not known", todo=todo) from error
             raise StepFailed(seen, why=why, todo=todo) from error
+        finally:
+            self._watched = None
         if isinstance(step, Backup):
             with suppress(OSError):  # labs have no such file
                 self._size = max(self._size, Path(reply).stat().st_size)
@@ -227,7 +245,7 @@ class Runner:
         while True:
             view = self._allowed(number, step, view)
             if not step.read_only:
-                self._changed = True
+                self._has_acted = True
                 self._begun = step
             reply = step.act(self._executor, view)
             try:
@@ -281,6 +299,14 @@ class Runner:
             self._executor.wait(done, step.deadline + (LOADS * self._size if step.loads else 0.0), step.title)
         except WaitTimeout as timeout:
             raise WaitTimeout(f"{step.title}: {last}" if last else timeout.reason, timeout.timeout) from None
+
+    def _report_restarts(self, view: ClusterView) -> None:
+        if self._watched is None:
+            return
+        number, step, restarts = self._watched
+        for restart in restarts.new_restarts(view):
+            self._note("pod-restarted", number=number, seen=restart.heading, log=list(restart.log), at=view.at)
+            self._tell("restarted", number, step, restart.text)
 
     def _advice(self) -> str:
         """What to do where the step itself has no advice: what ``ovnswap status`` would name first."""

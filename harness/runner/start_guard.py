@@ -1,0 +1,75 @@
+"""An executor wrapper that lets ovn-central pods start by moving the leader of nb while a step waits."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from contextlib import suppress
+from typing import Any, TypeVar, cast
+
+from harness.cluster import ClusterView, Database, nb_leader
+from harness.executor import Executor, LabExecutor, WaitTimeout
+from harness.runner.executor_wrapper import ExecutorWrapper
+from harness.steps.leadership import HANDS_OVER_WITHIN, request_transfer
+
+T = TypeVar("T")
+
+
+class StartGuard(ExecutorWrapper):
+    """Keeps the leader of nb at an address that starting pods list (see :mod:`harness.cluster.nb_leader`).
+
+    The guard is not a step, so it also protects plans that were saved without it. It reuses the views that steps
+    request and sends no queries of its own. ``on_poll`` receives the view of each poll. If ``enabled`` is false, the
+    guard never transfers leadership.
+    """
+
+    def __init__(self, inner: Executor, on_poll: Callable[[ClusterView], None], *, enabled: bool) -> None:
+        super().__init__(cast(LabExecutor, inner))
+        self.transfers = 0
+        """The number of leadership transfers that the guard has requested."""
+        self._on_poll = on_poll
+        self._enabled = enabled
+        self._latest: ClusterView | None = None
+
+    def __getattr__(self, name: str) -> Any:
+        """Expose the rest of the executor, because a custom step may use attributes of its own backend."""
+        return getattr(self.inner, name)
+
+    def view(self) -> ClusterView:
+        self._latest = self.inner.view()
+        return self._latest
+
+    def wait(self, condition: Callable[[], T | None], timeout: float, reason: str) -> T:
+        def poll() -> T | None:
+            self._latest = None
+            result = condition()
+            if not result and (view := self._unused_view()) is not None:
+                self._transfer_if_unlisted(view)
+                self._on_poll(view)
+            return result
+
+        return self.inner.wait(poll, timeout, reason)
+
+    def settle(self, view: ClusterView) -> ClusterView:
+        """Move an unlisted leader before a step can start a pod, and return the view afterwards.
+
+        A timeout is not an error, because the guard tries again while the step waits.
+        """
+        if not self._enabled or nb_leader.unlisted_leader(view) is None:
+            return view
+
+        def is_settled() -> bool:
+            now = self.view()
+            return now.leader(Database.NB) is not None and nb_leader.unlisted_leader(now) is None
+
+        with suppress(WaitTimeout):
+            self.wait(is_settled, HANDS_OVER_WITHIN, "the leader of nb to be in NODE_IPS")
+        return self.view()
+
+    def _unused_view(self) -> ClusterView | None:
+        view, self._latest = self._latest, None
+        return view
+
+    def _transfer_if_unlisted(self, view: ClusterView) -> None:
+        if self._enabled and nb_leader.unlisted_leader(view) is not None:
+            self.transfers += 1
+            request_transfer(self.inner, view, Database.NB)

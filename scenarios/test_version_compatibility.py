@@ -1,0 +1,20 @@
+"""Change members while OVN_VERSION_COMPATIBILITY is set, as it is with Kube-OVN's chart v2."""
+
+from __future__ import annotations
+
+import pytest
+
+from harness.cluster.spec import CHART_V2_VERSION_COMPATIBILITY
+from harness.procedures.wanted import Wanted, make
+from scenarios import support
+
+
+@pytest.mark.parametrize("verb", support.mainly("replace", ("replace", "remove", "add")))
+def test_change_finishes_when_first_node_leads_nb(ovn: support.Maker, verb: str) -> None:
+    executor = support.cluster(ovn, 3, spares=1, version_compatibility=CHART_V2_VERSION_COMPATIBILITY)
+    spare = executor.view().nodes[-1].name
+    old = support.target(executor, "leads-both")
+    wanted = Wanted("guarded", verb, spare if verb == "add" else old, spare if verb == "replace" else "")
+    outcome = support.swap(executor, make(wanted, executor.view(), executor.files))
+    support.assert_end(outcome)
+    assert outcome.worst_margin >= 0

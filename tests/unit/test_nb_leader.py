@@ -1,0 +1,122 @@
+"""Tests for keeping the leader of nb in the NODE_IPS of starting pods."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import Any
+
+import pytest
+
+from harness.cluster import CENTRAL, Database, kube_objects, nb_leader
+from harness.cluster.faults import Fault, FaultKind
+from harness.cluster.spec import CHART_V2_VERSION_COMPATIBILITY, TODAY, ClusterSpec
+from harness.errors import StepFailed
+from harness.executor import LabExecutor, Reply
+from harness.lab import Lab
+from harness.procedures import guarded
+from harness.procedures.plan import Plan
+from harness.procedures.wanted import Wanted
+from harness.rehearsal import single_run
+from harness.rehearsal.case import Case
+from harness.rehearsal.verdict import Verdict
+from harness.runner import Progress, Runner
+from harness.runner.executor_wrapper import Action, ExecutorWrapper
+from harness.scenario import leader
+from harness.steps import AwaitInOrder, RollNextPod
+
+SPEC = ClusterSpec(spares=1, versions=TODAY, version_compatibility=CHART_V2_VERSION_COMPATIBILITY)
+LEADER, SECOND, THIRD, SPARE = SPEC.node_names()
+NAME, POD_IP = "OVN_VERSION_COMPATIBILITY", {"name": "POD_IP", "valueFrom": {}}
+
+
+@pytest.mark.parametrize(
+    ("container", "expected"),
+    [
+        ({"env": [{"name": NAME, "value": "25.03"}]}, True),
+        ({"env": [{"name": NAME, "value": ""}]}, False),
+        ({"env": [{"name": NAME}]}, False),
+        ({"env": [POD_IP]}, False),
+        ({"env": [{"name": "NODE_IPS", "value": "10.0.0.1"}]}, None),
+        ({"env": [POD_IP, {"name": NAME, "valueFrom": {}}]}, None),
+        ({"env": [POD_IP], "envFrom": [{}]}, None),
+    ],
+)
+def test_variable_is_unknown_unless_container_shows_it(container: dict[str, Any], expected: bool | None) -> None:
+    assert kube_objects.sets_version_compatibility(container) is expected
+
+
+def until_first_roll(lab: LabExecutor) -> Plan:
+    """Return the steps of a replacement of the leader, up to the one that starts the new node's pod."""
+    plan = guarded.replace(lab.view(), LEADER, SPARE)
+    last = next(index for index, step in enumerate(plan.steps) if isinstance(step, RollNextPod))
+    return replace(plan, steps=plan.steps[: last + 1])
+
+
+@pytest.mark.parametrize(("value", "transfers"), [(CHART_V2_VERSION_COMPATIBILITY, True), ("", False)])
+def test_runner_moves_unlisted_leader_only_if_variable_is_set(value: str, transfers: bool) -> None:
+    with Lab("sim").closing(replace(SPEC, version_compatibility=value)) as lab:
+        Runner(lab, until_first_roll(lab)).run()
+        assert (leader(lab, Database.NB) != LEADER) is transfers
+        assert lab.view().central_pod(SPARE).restarts == 0
+
+
+def test_runner_moves_leader_for_crashed_pod_with_old_node_ips() -> None:
+    with Lab("sim").closing(SPEC) as lab:
+        plan = guarded.add(lab.view(), SPARE)
+        last = next(index for index, step in enumerate(plan.steps) if isinstance(step, RollNextPod))
+        Runner(lab, replace(plan, steps=plan.steps[: last + 1])).run()
+        lab.move_leadership(Database.NB, LEADER)
+
+        def is_led_by_spare() -> bool:
+            if (node := leader(lab, Database.NB)) != SPARE:
+                lab.move_leadership(Database.NB, node)
+            return node == SPARE
+
+        lab.wait(is_led_by_spare, 120, "the new node to lead nb")
+        lab.inject(Fault(FaultKind.CRASH, (THIRD,)))
+        lab.wait(lambda: nb_leader.blocked_hosts(lab.view()), 60, "the pod to fail")
+        lab.sleep(5)
+        Runner(lab, replace(plan, steps=(AwaitInOrder(),))).run()
+        assert leader(lab, Database.NB) != SPARE
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("verb", "node", "begin"),
+    [
+        ("repair", SECOND, (("wipe", SECOND),)),
+        ("repair", LEADER, (("kicked", LEADER),)),
+        ("readdress", LEADER, (("new-address", LEADER),)),
+        ("recover", "", (("wipe", SECOND), ("wipe", THIRD))),
+    ],
+)
+def test_recovery_finishes_with_variable_set(verb: str, node: str, begin: tuple[tuple[str, str], ...]) -> None:
+    summary = single_run.run(Case(Wanted("guarded", verb, node), replace(SPEC, begin=begin)))
+    assert summary.verdict is Verdict.DONE, summary.reasons
+
+
+class NoTransfers(ExecutorWrapper):
+    """Ignores leadership transfers, so that a pod keeps restarting."""
+
+    def perform(self, action: Action[Any]) -> Any:
+        return Reply(0, "") if action.what == "move_leadership" else super().perform(action)
+
+
+class NoLogs(NoTransfers):
+    def previous_log(self, pod: str, lines: int) -> Reply:
+        return Reply(1, "permission denied")
+
+
+@pytest.mark.parametrize(("wrapper", "expected"), [(NoTransfers, "ovn-nbctl: "), (NoLogs, "--previous")])
+def test_runner_reports_log_of_restarting_pod(
+    wrapper: type[ExecutorWrapper], expected: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(RollNextPod, "deadline", 30.0)
+    events: list[Progress] = []
+    with Lab("sim").closing(SPEC) as lab:
+        with pytest.raises(StepFailed) as failure:
+            Runner(wrapper(lab), until_first_roll(lab), watch=events.append).run()
+        restarts = sum(pod.restarts for pod in lab.view().pods_of(CENTRAL))
+    logs = [event.text for event in events if event.kind == "restarted"]
+    assert 0 < len(logs) <= restarts
+    assert all(expected in text for text in (*logs, failure.value.seen))
