@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from harness.cluster import ClusterView, Database, Fact, Versions
+from harness.cluster import ClusterView, Database, Fact, Versions, nb_leader
 
 FIRST_ADDRESS_OCTET = 3
 """Nodes get .3, .4, .5 ... as in the documentation's example cluster."""
@@ -120,9 +120,13 @@ class ClusterSpec:
 
 
 def installed(spec: ClusterSpec, view: ClusterView) -> ClusterSpec:
-    """``spec`` with the namespace, label, directory and clients of ``view``, as far as they are known."""
+    """Return ``spec`` with the namespace, label, directory and clients of ``view``, as far as they are known.
+
+    OVN_VERSION_COMPATIBILITY is set unless ``view`` shows that it is empty. Its value makes no difference to a lab.
+    """
     return replace(
         spec,
+        version_compatibility=CHART_V2_VERSION_COMPATIBILITY if nb_leader.is_required_at_start(view) else "",
         namespace=view.namespace,
         label=view.label if view.knows(Fact.LABEL) else spec.label,
         directory=view.directory if view.knows(Fact.DIRECTORY) else spec.directory,

@@ -17,10 +17,10 @@ from pathlib import Path
 import click
 from click.core import ParameterSource
 
-from harness.cluster import DATABASES, ClusterView, Database, Fact, Node, Versions, health
+from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Fact, Node, Versions, health
 from harness.cluster.addresses import host_of, is_ip
 from harness.cluster.kube_ovn_releases import ovs_release
-from harness.cluster.spec import EXAMPLE_VERSIONS, ClusterSpec, ServerId, installed
+from harness.cluster.spec import CHART_V2_VERSION_COMPATIBILITY, EXAMPLE_VERSIONS, ClusterSpec, ServerId, installed
 from harness.commands.option_values import ClusterOptions, versions_of
 from harness.commands.output import say
 from harness.commands.source import ClusterSource
@@ -93,6 +93,9 @@ def of(paths: Sequence[str], options: ClusterOptions) -> LabFromFiles:
         timers |= {status.election_timer for db in DATABASES for _, status in view.statuses(db)}
     if len(timers) > 1:
         told.append(f"servers have election timers of {', '.join(f'{t} ms' for t in sorted(timers))}: the longest")
+    central = view.workload(CENTRAL) if view is not None else None
+    if central is None or central.sets_version_compatibility is None:
+        told.append("OVN_VERSION_COMPATIBILITY is set")
     troubled = {node.name for _, node in begin}
     down = tuple(name for name, at in nodes if view is not None and name not in troubled and health.is_down(view, at))
     spec = ClusterSpec(
@@ -109,6 +112,7 @@ def of(paths: Sequence[str], options: ClusterOptions) -> LabFromFiles:
         files=tuple(one.file for one in databases),
         ids=tuple(_ids(view, members)) if view is not None and not databases else (),
         clusters=tuple(Binding.of(view).clusters.items()) if view is not None and not databases else (),
+        version_compatibility=CHART_V2_VERSION_COMPATIBILITY,  # The view overrides this if it shows the variable.
         begin=tuple((fault, node.name) for fault, node in begin),
     )
     return LabFromFiles(installed(spec, view) if view is not None else spec, tuple(told))

@@ -98,7 +98,8 @@ def target(shape: ClusterVariant, view: ClusterView) -> str:
 
 
 def as_installed(base: ClusterSpec, spec: ClusterSpec) -> ClusterSpec:
-    """``spec`` with the namespace, the label and the directory of ``base``."""
+    """Return ``spec`` with the namespace, label, directory and OVN_VERSION_COMPATIBILITY of ``base``."""
+    spec = replace(spec, version_compatibility=base.version_compatibility or spec.version_compatibility)
     return replace(spec, namespace=base.namespace, label=base.label, directory=base.directory)
 
 

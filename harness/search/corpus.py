@@ -34,17 +34,7 @@ ENDS = ("done", "refused", "void", "stuck", "unsafe")
 BACKENDS = ("sim", "ovsdb")
 
 _ENTRY = {"format", "title", "sources", "foundBy", "replays", "why"}
-_CLUSTER = {
-    "members",
-    "spares",
-    "kubernetes",
-    "kubeOvn",
-    "ovs",
-    "placement",
-    "extraWorkloads",
-    "versionCompatibility",
-    "timeScale",
-}
+_CLUSTER = {"members", "spares", "kubernetes", "kubeOvn", "ovs", "placement", "extraWorkloads", "timeScale"}
 _SHARED = {"kind", "on", "verb", "node", "with", "cluster", *PROCEDURES}
 _OWN = {"seed", "faults", "mutation", "acceptStall", "pace", "moved", "steps"}
 _EXPECTED = {"ends", "says"}
@@ -178,7 +168,6 @@ def spec(data: Mapping[str, Any]) -> ClusterSpec:
         placement=data.get("placement", usual.placement),
         extra_workloads=data.get("extraWorkloads", usual.extra_workloads),
         time_scale=data.get("timeScale", usual.time_scale),
-        version_compatibility=data.get("versionCompatibility", usual.version_compatibility),
     )
 
 

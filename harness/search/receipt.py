@@ -133,6 +133,7 @@ def lab(spec: ClusterSpec) -> dict[str, Any]:
         "down": list(spec.down),
         **({"deleted": list(spec.deleted)} if spec.deleted else {}),
         **({"begin": [f"{fault}@{node}" for fault, node in spec.begin]} if spec.begin else {}),
+        **({"versionCompatibility": spec.version_compatibility} if spec.version_compatibility else {}),
         "electionTimerMs": spec.election_timer_ms,
         "databaseFiles": [{"database": one.database.value, "sha256": one.digest} for one in spec.files],
     }

@@ -40,7 +40,9 @@ def test_commands_take_it_in_the_same_way() -> None:
         result = ovnswap(*words)
         assert result.exit_code in (0, ExitCode.FAILED if words[0] == "lint" else 0), result.stderr
         assert "cluster.txt" in result.output
-        assert "assumed:" not in result.output
+        assumed = [line for line in result.output.splitlines() if "assumed:" in line]
+        # This file predates OVN_VERSION_COMPATIBILITY in the script, so a lab has to assume that it is set.
+        assert ["OVN_VERSION_COMPATIBILITY" in line for line in assumed] == [True] * (words[0] == "rehearse")
         assert "not read:" not in result.output
         is_asked = words[0] in ("status", "plan", "lint")
         assert ("days old: run collect.sh again right before" in result.output) is is_asked
