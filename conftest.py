@@ -10,6 +10,7 @@ from __future__ import annotations
 import gc
 import os
 import shutil
+import signal
 import tempfile
 from collections.abc import Iterator
 from contextlib import suppress
@@ -56,6 +57,18 @@ def pytest_addoption(pluginmanager: pytest.PytestPluginManager) -> None:
     point."""
     if not pluginmanager.is_registered(harness.pytest_plugin):
         pluginmanager.register(harness.pytest_plugin, "ovnswap")
+
+
+def pytest_sessionstart() -> None:
+    """Keep subprocesses from inheriting ignored signals.
+
+    A background job ignores SIGINT, and nohup ignores SIGHUP. Tests that send these signals would hang until their
+    timeout. Unlike an ignored signal, a handler is reset when a subprocess starts.
+    """
+    if signal.getsignal(signal.SIGINT) is signal.SIG_IGN:
+        signal.signal(signal.SIGINT, signal.default_int_handler)
+    if signal.getsignal(signal.SIGHUP) is signal.SIG_IGN:
+        signal.signal(signal.SIGHUP, lambda *_: None)
 
 
 @pytest.hookimpl(tryfirst=True)

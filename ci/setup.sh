@@ -112,7 +112,8 @@ ensure_venv() {
   with_progress .make/pip.log '^(Collecting [A-Za-z0-9._-]+|Installing collected packages)' \
     "$directory/bin/python" -u -m pip install --disable-pip-version-check --no-compile -c ci/constraints.txt "$@"
   say "[3/3] compiling them to bytecode"
-  "$directory/bin/python" -m compileall -qq -j 0 "$directory/lib" >/dev/null || true # Unlike pip, this uses all cores.
+  # Unlike pip, this uses all cores. The tests import only a few of the many Ansible collections.
+  "$directory/bin/python" -m compileall -qq -j 0 -x ansible_collections "$directory/lib" >/dev/null || true
   printf '%s\n' "$inputs" >"$directory/.inputs"
 }
 

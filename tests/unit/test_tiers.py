@@ -111,7 +111,7 @@ def test_named_file_runs_completely_without_tier(suite: pytest.Pytester) -> None
 
 
 def test_simulated_scenarios_are_never_left_out(suite: pytest.Pytester) -> None:
-    suite.makepyfile(**{"scenarios/test_scenario": SUITE.format(cases=9)})
+    suite.makepyfile(**{"scenarios/test_generated_scenario": SUITE.format(cases=9)})
     assert len(select(suite, "scenarios", "--tier", "fast")) == 15
 
 
@@ -157,7 +157,7 @@ def test_skip_fails_tier_unless_allowed(suite: pytest.Pytester, monkeypatch: pyt
 
 
 def test_expected_failure_is_not_skip(suite: pytest.Pytester) -> None:
-    suite.makepyfile(**{"tests/test_known": "import pytest\n@pytest.mark.xfail\ndef test_it(): assert False"})
+    suite.makepyfile(**{"tests/test_generated_xfail": "import pytest\n@pytest.mark.xfail\ndef test_it(): assert False"})
     assert suite.inline_run(*PLUGINS, "--tier", "fast").ret == pytest.ExitCode.OK
 
 
