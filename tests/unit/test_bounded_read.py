@@ -11,6 +11,7 @@ from support_cli import ovnswap
 
 from harness.errors import BadInput, ExitCode
 from harness.executors.sim import database_files
+from harness.gate.procedure_modules import parse_module
 from harness.lab_api.controller_pod import objects_at
 from harness.runner import journal
 from harness.search import corpus
@@ -43,7 +44,9 @@ def test_read_tail_reads_only_end_of_file(oversized: Path) -> None:
     assert read_tail(oversized, 2) == "\0\0"
 
 
-@pytest.mark.parametrize("read", [journal.read, corpus.read, objects_at, lambda path: database_files.tell(path, "3.1")])
+@pytest.mark.parametrize(
+    "read", [journal.read, corpus.read, objects_at, parse_module, lambda path: database_files.tell(path, "3.1")]
+)
 def test_reader_refuses_oversized_file(read: Callable[[Path], object], oversized: Path) -> None:
     with pytest.raises(BadInput):
         read(oversized)
