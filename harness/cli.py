@@ -226,7 +226,7 @@ def cli() -> None:
     ovnswap status cluster.txt
     ovnswap plan replace master2 --with master4 cluster.txt
 
-    Data goes to stdout, progress to stderr. Every option has an environment variable, such as OVNSWAP_BACKEND.
+    Data goes to stdout, progress to stderr. Common options have an environment variable, such as OVNSWAP_BACKEND.
 
     Exit codes: 0 done, 1 failed, 2 bad input, 3 refused (nothing changed), 4 stopped at a safe point,
     5 stopped and needs attention, 6 locked, 7 outcome unknown, 8 plan stale, 70 a bug, 130 interrupted.
