@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import re
-from contextlib import suppress
 from dataclasses import dataclass, replace
 from pathlib import Path
 
@@ -28,22 +27,22 @@ from harness.lint import lint as judge
 from harness.lint.rules import UNCLEAR, UNTRIED
 from harness.report import data
 from harness.report import lint as report
-from harness.runbook import AIMLESS, Runbook
+from harness.runbook import AIMLESS, Runbook, plan_export, source_file
 
 
 def _read(content: bytes, name: str, view: ClusterView, node: str, verb: str, *, lab: bool) -> tuple[Runbook, ...]:
-    """Like :func:`runbook.read`. In a ``lab``, a file that ``ovnswap plan`` wrote is moved to ``node``, to the lab's
-    node of the same name, or to one that has the same part there."""
-    saved = None
-    if lab:
-        with suppress(BadInput):  # a section is not as it was written: `read` tells which line
-            saved = runbook.saved(content, name)
-    if saved is None:
+    """Read the file like :func:`runbook.read`.
+
+    In a ``lab``, an exported plan is applied to ``node``, to the lab's node of the same name, or to one with its role.
+    """
+    export = plan_export.read(source_file.decode(content, name), None) if lab else None
+    if export is None:
         return runbook.read(content, name, view, node, verb=verb)
-    plan, lines = saved
+    plan, lines, unclear = export
     fitting = [one.name for one in view.nodes if (one in view.labelled()) is not (plan.verb == "add")]
     node = node or (plan.target.node if view.node(plan.target.node) else fitting[-1])
-    return (as_book(other_member_leads(plan, view, node), view, name, lines),)
+    book = as_book(other_member_leads(plan, view, node), view, name, [line for line, _ in lines])
+    return (replace(book, unclear=tuple(unclear)),)
 
 
 @dataclass(frozen=True, slots=True)
@@ -108,7 +107,12 @@ def _read_or_run(
     arguments, said, book = context.meta[programs.ARGUMENTS], str(unread), None
     if unread is None:
         unclear = [one.fix for one in found if one.rule == UNCLEAR]
-        runs = is_program and bool(unclear or arguments) and not re.search(" KiB|not end", "".join(unclear))
+        runs = (
+            is_program
+            and not plan_export.is_export(content)
+            and bool(unclear or arguments)
+            and not re.search(" KiB|not end", "".join(unclear))
+        )
         if not runs and books[0].fits and programs.is_played(file) and all(one.level != ERROR for one in found):
             runs, book, node = True, books[0], books[0].node.name
     elif " is no runbook: it has no" in said or " is no runbook: it only" in said:

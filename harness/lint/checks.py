@@ -119,11 +119,14 @@ def _paused(looked: Looked, at: int) -> bool:
 
 
 def replicas_wrong(looked: Looked) -> Found:
-    """As many as there are members in the end; a plan of ours steers pod by pod, and has rules of its own."""
-    scales = _scales(looked)
-    if looked.book.exported is not None or not scales:
+    """Check that the final replica count equals the number of members. An exported step that is unedited is correct."""
+    scales, export = _scales(looked), looked.book.exported
+    if not scales:
         return
     _, line, step = scales[-1]
+    exported = export.exported_steps if export is not None else ()
+    if exported is None or step in exported:
+        return
     out, new = looked.leaver, looked.newcomer
     members = {*lookup.node_ips(looked.view), *([new] if new else [])} - {out}
     if step.replicas != len(members):

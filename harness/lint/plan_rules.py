@@ -22,6 +22,8 @@ from harness.steps import (
     KeepPodForLast,
     Label,
     RolloutStatus,
+    Scale,
+    ScaleIn,
     SetEnv,
     SetMinReadySeconds,
     Step,
@@ -96,6 +98,8 @@ def _rule_of(change: Change, looked: Looked) -> str:
         return "UNSEEN"
     if isinstance(step, Label | Unlabel) and change.kind == NEW:
         return "LABEL-OTHER"
+    if isinstance(step, Scale) and change.kind == NEW and step.replicas < len(looked.view.labelled()):
+        return ScaleIn.changed
     if isinstance(step, ClearFiles) and step.address == looked.newcomer:
         return "NEWCOMER-LATE"
     if isinstance(step, SetEnv) and step.workload == CENTRAL:

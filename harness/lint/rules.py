@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from dataclasses import replace
 
 from harness.cluster import CENTRAL, ClusterView
@@ -10,7 +10,7 @@ from harness.lint import checks
 from harness.lint.base import ERROR, MEMBERSHIP, NOTE, RECOVERY, REPAIR, TEXTS, WARNING, Finding, Looked, Rule, rule
 from harness.lint.plan_rules import PLAN_RULES
 from harness.runbook import Runbook, Written, as_it_is
-from harness.runbook.commands import UNPLACED
+from harness.runbook.commands import UNPLACED, Unclear
 from harness.steps import Scale, SetEnv, UpgradeChart
 
 RULES: tuple[Rule, ...] = (
@@ -80,16 +80,7 @@ def lint(book: Runbook, view: ClusterView) -> tuple[Finding, ...]:
     """What is certainly wrong with one procedure, in the order of its lines; what is not understood is an error as
     well."""
     looked = Looked(replace(book, steps=tuple(_as_done(book, view))), view)
-    found = list[Finding]()
-    for line in book.unclear:
-        text, fix = line.text[:160], f"expected {line.expected}"
-        if line.fails:
-            found.append(of_line(FAILS, book.name, line.line, text, fix, line.fails))
-        else:
-            why = "nothing can be said of what it does, and whether a step is missing"
-            found.append(
-                of_line(UNCLEAR, book.name, line.line, f"not understood: {text}", fix + as_it_is(book.name), why)
-            )
+    found = [*unclear_findings(book.name, book.unclear, as_it_is(book.name) if book.exported is None else "")]
     for other in book.untried:
         fix = "try what follows it by itself: ovnswap gate comes to no verdict behind this line"
         if other.why == UNPLACED:
@@ -103,6 +94,20 @@ def lint(book: Runbook, view: ClusterView) -> tuple[Finding, ...]:
             continue
         found += [one.finding(book.name, line, seen) for line, seen in one.check(looked)]
     return tuple(sorted(dict.fromkeys(found), key=lambda finding: finding.line))  # a loop has a line several times
+
+
+def unclear_findings(name: str, lines: Iterable[Unclear], alternative: str = "") -> Iterator[Finding]:
+    """Yield an error for each line of the file ``name`` that is not understood or will fail.
+
+    ``alternative`` is appended to the fix of a line that is not understood.
+    """
+    for line in lines:
+        text, fix = line.text[:160], f"expected {line.expected}"
+        if line.fails:
+            yield of_line(FAILS, name, line.line, text, fix, line.fails)
+        else:
+            why = "its effect is not known, so a missing step cannot be detected"
+            yield of_line(UNCLEAR, name, line.line, f"not understood: {text}", fix + alternative, why)
 
 
 def _as_done(book: Runbook, view: ClusterView) -> Iterator[Written]:

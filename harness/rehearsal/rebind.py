@@ -28,27 +28,30 @@ def sizes(plan: Plan) -> int:
     return len(before | ({plan.old.address} if plan.old is not None else set()))
 
 
-def translate(plan: Plan, view: ClusterView, old: str, new: str) -> Plan:
-    """``plan`` for the cluster in ``view``, in which ``old`` leaves and ``new`` comes in ("" for none).
+def match_nodes(plan: Plan, view: ClusterView, old: str, new: str) -> tuple[dict[str, str], dict[str, str]]:
+    """Map the node names and the addresses of ``plan`` to those of the cluster in ``view``.
 
-    Raises :class:`BadInput` if that cluster has another size.
+    In that cluster, ``old`` is removed and ``new`` is added ("" for neither). Raises :class:`BadInput` if the cluster
+    has a different size.
     """
     names: dict[str, str] = {}
     known: dict[str, str] = {}
-    targets: list[Target | None] = []
     for target, name in ((plan.old, old), (plan.new, new)):
-        if target is None:
-            targets.append(None)
-            continue
-        node = lookup.node(view, name)
-        targets.append(Target(node.name, node.address))
-        names[target.node], known[target.address] = node.name, node.address
+        if target is not None:
+            node = lookup.node(view, name)
+            names[target.node], known[target.address] = node.name, node.address
     theirs = [address for address in dict.fromkeys(_addresses(plan)) if address not in known]
     ours = [node.address for node in view.labelled() if node.name != old]
     if len(theirs) != len(ours):
         seen = f"the plan is for {len(theirs)} members beside its own node, the cluster has {len(ours)}"
         raise BadInput(seen, todo=f"--members {sizes(plan)}")
-    known |= dict(zip(theirs, ours, strict=True))
+    return names, known | dict(zip(theirs, ours, strict=True))
+
+
+def translate(plan: Plan, view: ClusterView, old: str, new: str) -> Plan:
+    """Return ``plan`` for the cluster in ``view``, with its nodes mapped by :func:`match_nodes`."""
+    names, known = match_nodes(plan, view, old, new)
+    targets = [target and Target(names[target.node], known[target.address]) for target in (plan.old, plan.new)]
     steps = tuple(_step(step.as_dict(), names, known) for step in plan.steps)
     exported = tuple(_step(step.as_dict(), names, known) for step in plan.exported_steps or ())
     exported_steps = exported if plan.exported_steps is not None else None
@@ -73,8 +76,8 @@ def elsewhere(case: Case, backend: str) -> Case:
 
 
 def _addresses(plan: Plan) -> list[str]:
-    """Every address in the plan's steps, in order."""
-    values = (value for step in plan.steps for value in step.as_dict().values())
+    """Return every address in the plan, in order. The exported steps come first, so edits do not change the mapping."""
+    values = (value for step in (*(plan.exported_steps or ()), *plan.steps) for value in step.as_dict().values())
     items = (item for value in values for item in (value if isinstance(value, list) else [value]))
     return [item for item in items if isinstance(item, str) and host_of(item) == item and is_ip(item)]
 

@@ -1,9 +1,8 @@
-"""Runbooks and scripts that ``ovnswap plan`` wrote: every section names its step, and its commands must still be that
-step's.
+"""Reads the runbooks and scripts that ``ovnswap plan`` exports.
 
-A step is more than its lines (what it checks, what it waits for), so the file carries it in a comment that a reader
-does not see. Sections may be removed, repeated and moved: that is a change to the procedure. A changed command is
-reported, for the step would not do it.
+A step has checks and waits that its commands do not show, so each section stores its step in a hidden comment, together
+with a checksum (the seal) of the commands. Sections can be removed, repeated and moved. If the seal does not match, the
+edited commands are translated into steps, or reported as not understood.
 """
 
 from __future__ import annotations
@@ -19,6 +18,8 @@ from typing import Any
 from harness.cluster import ClusterView
 from harness.procedures.plan import Plan, Target
 from harness.runbook.commands import Unclear
+from harness.runbook.edited_commands import ExportContext, UntranslatableCommand, translate, translate_script_step
+from harness.shell.tools import reaches_cluster
 from harness.steps import Step, from_dict
 
 PLAN = re.compile(r"<!-- ovnswap plan (\{.*\}) -->")
@@ -26,7 +27,9 @@ STEP = re.compile(r"<!-- ovnswap step (\{.*\}) -->")
 
 _DATA = re.compile(r"^#= ?(\S+)$", re.MULTILINE)
 """What a script says of its plan, for programs."""
-_CALL = re.compile(r"step \d+ (.*)")
+_CALL = re.compile(r"step (?P<number>\d+) (?P<arguments>.*)")
+MAX_EDITED_LINES = 60
+"""Limit for the commands of an edited section, because finding the exported ones among them takes cubic time."""
 
 _DIGEST = re.compile(r"^- Digest: `([0-9a-f]{16})`$", re.MULTILINE)
 _DIGEST_OF_SCRIPT = re.compile(r"^# digest:  [0-9a-f]{16}$", re.MULTILINE)
@@ -142,17 +145,21 @@ def read(text: str, view: ClusterView | None) -> Found | None:
     unclear += [Unclear(*one, "no command here but pod_on") for one in head_lines if not _HELPER.match(one[1])]
     if not sections:
         unclear.append(Unclear(len(lines), "the end of the page", "the plan's steps before it"))
-    for start, end in itertools.pairwise([*sections, len(lines)]):
-        step, wrong = _section(lines[start:end], start + 1)
-        if step is not None:
-            steps.append(step)
-            at.append((start + 1, lines[start].removeprefix("## ")))
-        unclear += wrong
     try:
-        plan = _plan(json.loads(head[1]), steps, view, lines[0], unclear)
+        about = json.loads(head[1])
+        parts = [(start + 1, lines[start:end]) for start, end in itertools.pairwise([*sections, len(lines)])]
+        marked = (_read_mark(section) for _, section in parts)
+        original = [*map(from_dict, about["steps"])] if "steps" in about else [mark[0] for mark in marked if mark]
+        context = ExportContext.of(text, original)
+        for number, section in parts:
+            written, wrong = _section(section, number, context)
+            steps += [step for step, _, _ in written]
+            at += [(line, title) for _, line, title in written]
+            unclear += wrong
+        plan = _plan(about, steps, view, lines[0], unclear)
         if plan.exported_steps is None and _DIGEST.findall(text) == [plan.digest]:
             plan = replace(plan, exported_steps=plan.steps)
-    except (ValueError, KeyError, TypeError):
+    except (ValueError, KeyError, TypeError, AttributeError):
         return None
     return plan, at, unclear
 
@@ -162,6 +169,14 @@ def _plan(
 ) -> Plan:
     """The plan that ``data`` tells of. Nodes that ``view`` has not are ``unclear``, at the file's ``first`` line."""
     old, new = (Target(**data[key]) if data[key] else None for key in ("old", "new"))
+    needs = {"remove": [old], "add": [new], "replace": [old, new]}.get(data["verb"], [])
+    texts = [
+        data["procedure"],
+        data["verb"],
+        *(text for node in (old, new) if node for text in (node.node, node.address)),
+    ]
+    if None in needs or not all(isinstance(text, str) for text in texts):
+        raise ValueError("the plan's description is invalid")
     for about in (old, new):
         if about is not None and view is not None and about.misplaced(view):
             unclear.insert(0, Unclear(1, first, f"a node of the cluster instead of {about.node} ({about.address})"))
@@ -180,47 +195,82 @@ def _read_script(text: str, view: ClusterView | None) -> Found | None:
     steps: list[Step] = []
     at: list[tuple[int, str]] = []
     unclear: list[Unclear] = []
-    commands = _commands(text)
+    commands, original = _commands(text), [*map(from_dict, data["steps"])]
+    context = ExportContext.of("\n".join(command for _, command in commands), original)
     for line, command in commands:
         if (call := _CALL.fullmatch(command)) is None:
             continue
-        step = next((known[seal] for seal, one in plain.items() if seal == _seal(one, [call[1]])), None)
-        if step is None:
-            unclear.append(Unclear(line, command, "a step with the command that ovnswap plan wrote here"))
+        step = next((known[seal] for seal, one in plain.items() if seal == _seal(one, [call["arguments"]])), None)
+        exported = dict(enumerate(original, start=1)).get(int(call["number"][:9]))
+        try:
+            found = (step,) if step is not None else translate_script_step(call["arguments"], context, exported)
+        except UntranslatableCommand as error:
+            unclear.append(Unclear(line, command, str(error)))
         else:
-            steps.append(step)
-            at.append((line, command))
+            steps += found
+            at += [(line, command)] * len(found)
     if _rest(commands) != data["rest"]:
         unclear.append(Unclear(1, text.partition("\n")[0], "the functions as ovnswap plan wrote them: one is changed"))
     try:
         return _plan(data, steps, view, text.partition("\n")[0], unclear), at, unclear
-    except (KeyError, TypeError):
+    except (ValueError, KeyError, TypeError):
         return None
 
 
-def _section(lines: list[str], number: int) -> tuple[Step | None, list[Unclear]]:
-    mark = next((found for line in lines if (found := STEP.fullmatch(line))), None)
-    typed = _typed(lines, number)
-    if mark is None:
-        todo = "the comment <!-- ovnswap step ... --> below the title, as ovnswap plan -o md writes it"
-        return None, [Unclear(number, lines[0], todo)]
+def _read_mark(section: list[str]) -> tuple[Step, dict[str, Any], str] | None:
+    """Return the step in the section's hidden comment, its fields and its seal. Return None if it is invalid."""
+    mark = next((found for line in section if (found := STEP.fullmatch(line))), None)
     try:
-        data = json.loads(mark[1])
+        data = json.loads(mark[1]) if mark else {}
         seal = data.pop("seal")
-        step = from_dict(data)
-    except (ValueError, KeyError, TypeError, AttributeError) as error:
-        return None, [Unclear(number, lines[0], f"a step as ovnswap plan -o md writes it ({error})")]
-    if seal == _seal(data, [text for _, text in typed]):
-        return step, []
-    line, text = typed[0] if typed else (number, lines[0])
-    return step, [Unclear(line, text, f"the step {step.title!r} with the commands that ovnswap plan -o md wrote here")]
+        return from_dict(data), data, seal
+    except (ValueError, KeyError, TypeError, AttributeError):
+        return None
+
+
+def _section(
+    lines: list[str], number: int, context: ExportContext
+) -> tuple[list[tuple[Step, int, str]], list[Unclear]]:
+    """Return the steps of a section, each with its line and text, and the commands that are not understood.
+
+    The exported commands can have other commands before and after them. If they were edited themselves, every command
+    of the section is translated.
+    """
+    mark, commands, title = _read_mark(lines), _typed(lines, number), lines[0].removeprefix("## ")
+    if mark is not None and mark[2] == _seal(mark[1], [text for _, text in commands]):
+        return [(mark[0], number, title)], []
+    if not commands and mark is None and any(STEP.fullmatch(line) or reaches_cluster(line) for line in lines):
+        return [], [Unclear(number, lines[0], "the commands of this section in a fenced code block")]
+    if len(commands) > MAX_EDITED_LINES:
+        return [], [Unclear(number, lines[0], f"at most {MAX_EDITED_LINES} lines of commands in a section")]
+    commands = [(line, text.strip()) for line, text in commands if text.strip() and not text.lstrip().startswith("#")]
+    kept = _find_exported(commands, *mark[1:]) if mark is not None else range(0)
+    original = mark[0] if mark is not None and mark[0] in context.steps else None
+    found: list[tuple[Step, int, str]] = []
+    for index, (line, text) in enumerate(commands):
+        if mark is not None and index in kept:
+            found += [(mark[0], number, title)] if index == kept.start else []
+            continue
+        try:
+            found += [(step, line, text) for step in translate(text, context, None if kept else original)]
+        except UntranslatableCommand as error:
+            # Keep the exported step, so that lint does not also report it as missing.
+            return [(original, number, title)] if original else [], [Unclear(line, text, str(error))]
+    return found, []
+
+
+def _find_exported(commands: Sequence[tuple[int, str]], data: Mapping[str, Any], seal: str) -> range:
+    """Return the indexes of the consecutive ``commands`` that match ``seal``. The range is empty if none do."""
+    texts = [text for _, text in commands]
+    spans = itertools.combinations(range(len(texts) + 1), 2)
+    return next((range(start, end) for start, end in spans if _seal(data, texts[start:end]) == seal), range(0))
 
 
 def _typed(lines: list[str], number: int) -> list[tuple[int, str]]:
     """(line, command) of every fenced line."""
     found, inside = [], False
     for offset, line in enumerate(lines):
-        if line.startswith("```"):
+        if line.lstrip().startswith(("```", "~~~")):
             inside = not inside
         elif inside:
             found.append((number + offset, line))

@@ -531,23 +531,24 @@ def test_a_section_that_is_taken_out_is_a_step_less() -> None:
 
 
 @pytest.mark.parametrize(
-    ("old", "new", "expected"),
+    ("old", "new", "outcome"),
     [
-        ("kube-ovn/role-\n```", "kube-ovn/role-\nrm -rf /etc/origin/ovn\n```", "the step 'unlabel"),
-        ("--replicas=2\n```", "--replicas=1\n```", "the step 'scale ovn-central to 2'"),
-        ("```bash\nkubectl ko nb backup\n```", "", "the step 'back up nb'"),
-        ('172.18.0.4"', '172.18.0.9"', "a node of the cluster instead of kube-ovn-control-plane2 (172.18.0.9)"),
-        ('"replicas": 2, "seal"', '"replicas": 1, "seal"', "the step 'scale ovn-central to 1'"),
-        ("## 1. ", "```\nkubectl ko nb kick 1234\n```\n## 1. ", "no command here but pod_on"),
-        ("<!-- ovnswap step", "<!-- gone", "the comment <!-- ovnswap step"),
+        ("kube-ovn/role-\n```", "kube-ovn/role-\nrm -rf /etc/origin/ovn\n```", "not understood"),
+        ("--replicas=2\n```", "--replicas=1\n```", "other steps"),
+        ("```bash\nkubectl ko nb backup\n```", "", "other steps"),
+        ('172.18.0.4"', '172.18.0.9"', "not understood"),
+        ('"replicas": 2, "seal"', '"replicas": 1, "seal"', "same steps"),  # The commands are authoritative.
+        ("## 1. ", "```\nkubectl ko nb kick 1234\n```\n## 1. ", "not understood"),
+        ("<!-- ovnswap step", "<!-- gone", "not understood"),
     ],
 )
-def test_an_exported_plan_that_was_edited_is_not_taken_for_the_old_one(old: str, new: str, expected: str) -> None:
+def test_edited_export_is_read_from_its_commands(old: str, new: str, outcome: str) -> None:
     view, plan = plans()["remove"]
     text = markdown(plan, plan.forecast(view), view)
     assert old in text
     book = one(text.replace(old, new, 1), view, "", "a.md")
-    assert expected in book.unclear[0].expected
+    is_same = tuple(told(book)) == plan.steps
+    assert outcome == ("not understood" if book.unclear else "same steps" if is_same else "other steps")
 
 
 def test_a_plan_that_is_cut_off_anywhere_says_so() -> None:
