@@ -9,26 +9,25 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
 
-from harness import executors
+from harness import runbook
 from harness.cluster import Versions
-from harness.errors import OvnswapError
-from harness.executor import WaitTimeout
 from harness.gate import stages as all_stages
 from harness.gate.cluster_matrix import PROFILES, ClusterVariant
 from harness.gate.control import excuse
+from harness.gate.first_failure import add_first_failure
+from harness.gate.real_replay import replay
+from harness.gate.runbook_names import RunbookNames
 from harness.gate.stages import Stage, Tried
 from harness.gate.subject import Subject
-from harness.gate.verdict import GateResult, StageResult, Story, fails, figures, slow, ways
+from harness.gate.verdict import MAX_DETAILED_FAILURES, GateResult, StageResult, Story, fails, figures, slow, ways
 from harness.lint import CAUSES, lint
 from harness.rehearsal import single_run
 from harness.rehearsal.case import Case
 from harness.rehearsal.control_run import Controls
-from harness.rehearsal.rebind import elsewhere
 from harness.rehearsal.single_run import RunSummary, Verdict
 from harness.rehearsal.statistics import cells
 from harness.search import worker_pool
 from harness.search.corpus import Entry
-from harness.tape import Source
 from harness.util.signals import Halted, breakable
 
 Run = tuple[str, ClusterVariant, RunSummary]
@@ -62,7 +61,7 @@ def gate(subject: Subject, settings: Settings = Settings(), tell: Tell = lambda 
     """The verdict on a plan: one of ours, or one that was exported. Raises if it fits no cluster at all."""
     began = settings.clock()
     fitting, unfit = all_stages.fitting_shapes(subject, settings.profiles)
-    findings = tuple(subject.findings(fitting[0]))
+    findings = tuple(map(_runbook_names(subject, fitting[0]).finding, subject.findings(fitting[0])))
     runs = StageRuns(all_stages.stages(subject, fitting, settings.corpus, settings.profiles), settings, tell, began)
     if subject.verb != "recover":
         runs.make(partial(worker_pool.run, jobs=settings.jobs, halt=partial(settings.over, began)))
@@ -77,9 +76,27 @@ def gate(subject: Subject, settings: Settings = Settings(), tell: Tell = lambda 
         if words:
             found.tolerated += (replace(story, excuse=words),)
         else:
-            grave.append(replace(story, line=_line(subject, story)))
+            explained = story if settings.stopped() else add_first_failure(story)
+            grave.append(replace(explained, line=_line(subject, explained)))
     grave[: settings.replays] = [on_real_servers(one, settings, one.shortest.case) for one in grave[: settings.replays]]
-    return replace(found, findings=findings, shapes=tuple(fitting), unfit=tuple(unfit), stories=tuple(grave))
+    stories = tuple(
+        _rename(subject, story, record=at < MAX_DETAILED_FAILURES and not settings.stopped())
+        for at, story in enumerate(grave)
+    )
+    return replace(found, findings=findings, shapes=tuple(fitting), unfit=tuple(unfit), stories=stories)
+
+
+def _runbook_names(subject: Subject, shape: ClusterVariant) -> RunbookNames:
+    saved = runbook.saved(subject.data, subject.file) if subject.file else None
+    return RunbookNames.of(saved[0], *subject.plan(shape)) if saved else RunbookNames({})
+
+
+def _rename(subject: Subject, story: Story, *, record: bool) -> Story:
+    """Return ``story`` with the node names of the subject's file. ``record`` adds its timeline with the same names."""
+    names = _runbook_names(subject, story.shape)
+    if not names.names:
+        return story
+    return names.story(story, story.played or (single_run.recorded(story.shortest.case)[1] if record else None))
 
 
 class StageRuns:
@@ -119,15 +136,16 @@ class StageRuns:
         share, handed, runs = 0.0, 0, self._settings.runs
         for stage in self._stages:
             share += stage.share
-            self._whole[stage.name] = True
+            self._whole[stage.name] = False
             for number, tried in enumerate(stage.cases()):
                 enough = runs is not None and handed >= runs * share
                 if number and (enough or self._settings.over(self._began, share)):
-                    self._whole[stage.name] = False
                     break
                 self._handed.append(tried)
                 handed += 1
                 yield tried.case
+            else:
+                self._whole[stage.name] = True
 
     def result(self, subject: Subject, digest: str) -> GateResult:
         """What the runs say, without findings. Two faults at once may leave something for a person to mend, if nothing
@@ -136,7 +154,8 @@ class StageRuns:
         for stage in self._stages:
             own = [(summary, shape) for name, shape, summary in runs if name == stage.name]
             bad, void = sum(fails(*one) for one in own), sum(summary.verdict is Verdict.VOID for summary, _ in own)
-            whole, cpu = self._whole.get(stage.name, False), sum(summary.cpu for summary, _ in own)
+            whole = self._whole.get(stage.name, False) and all(tried.stage != stage.name for tried in self._handed)
+            cpu = sum(summary.cpu for summary, _ in own)
             stages.append(StageResult(stage.name, stage.words, len(own), bad, void, whole, cpu))
         tried = {(shape.members, cell) for name, shape, one in runs if name == "faults" for cell in cells([one.case])}
         return GateResult(
@@ -176,16 +195,5 @@ def _line(subject: Subject, story: Story) -> int:
 
 
 def on_real_servers(story: Story, settings: Settings, case: Case) -> Story:
-    """``story`` with a run of ``case`` on real servers, or with the reason why there is none."""
-    if reason := executors.unavailable("ovsdb"):
-        return replace(story, replayed=f"not run on real servers: {reason}")
-    spec = replace(case.spec, time_scale=settings.time_scale)
-    case = replace(case, spec=spec).under(Source())
-    try:
-        with breakable():
-            real, recording = single_run.recorded(elsewhere(case, "ovsdb"), "ovsdb")
-    except Halted:
-        return replace(story, replayed="not run on real servers: interrupted")
-    except (OvnswapError, WaitTimeout, OSError) as error:
-        return replace(story, replayed=f"not run on real servers: {error}")
-    return replace(story, real=real, recording=recording)
+    """Replay ``case`` on real servers. See :func:`harness.gate.real_replay.replay`."""
+    return replay(story, case, settings.time_scale, settings.budget, settings.stopped)

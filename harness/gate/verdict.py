@@ -9,7 +9,7 @@ from harness.cluster.preflight import INTEGRITY_CHECK_RELEASES
 from harness.cluster.recording import Recording
 from harness.gate.cluster_matrix import ClusterVariant
 from harness.gate.subject import Subject
-from harness.lint import ERROR, Finding
+from harness.lint import CAUSES, ERROR, Finding
 from harness.rehearsal.single_run import RunSummary, Verdict
 from harness.rehearsal.statistics import kind_of
 from harness.search.receipt import EXTENTS, extent_of
@@ -18,6 +18,8 @@ PASSED, FAILED, NOTHING = "passed", "failed", "nothing"
 """The verdicts. NOTHING: too little was tried; people read "inconclusive"."""
 WITH_FAULTS = ("faults", "pairs")
 """Stages in which something goes wrong."""
+MAX_DETAILED_FAILURES = 5
+"""The number of failures that reports show in full."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -48,6 +50,15 @@ class Story:
     """The file that has ``line``, if that is one which the runbook calls."""
     played: Recording | None = None
     """The timeline of the shortest run, if that was no run of a plan, which can be recorded later."""
+    mismatch: str = ""
+    """The reason why the run ``real`` does not confirm this failure. It is empty if the same property failed."""
+    lab_nodes: str = ""
+    """A note on the lab's node names, if the messages use the names of the user's plan instead."""
+
+    @property
+    def is_confirmed(self) -> bool:
+        """Whether the same property failed on real servers."""
+        return self.real is not None and not self.mismatch
 
 
 @dataclass(frozen=True, slots=True)
@@ -132,6 +143,11 @@ class GateResult:
     @property
     def errors(self) -> tuple[Finding, ...]:
         return tuple(one for one in self.findings if one.level == ERROR or (self.strict and one.level == "warning"))
+
+    @property
+    def causes(self) -> tuple[Finding, ...]:
+        """The lint errors that make a run fail without any fault. Reports list them before their symptoms."""
+        return tuple(finding for finding in self.errors if finding.rule in CAUSES)
 
     @property
     def runs(self) -> int:

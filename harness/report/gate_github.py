@@ -11,7 +11,7 @@ from collections.abc import Iterator, Sequence
 from html import escape
 
 from harness.gate.verdict import GateResult
-from harness.lint import ERROR, WARNING
+from harness.lint import ERROR, WARNING, Finding
 from harness.report.gate_text import TOLD, figures_line, headline, not_run, real_lines, replay_line, spoken
 from harness.report.rehearsal import story_lines
 from harness.util.shell import clean
@@ -27,16 +27,20 @@ LONGEST_MESSAGE = 4000
 
 
 def annotated(all_found: Sequence[GateResult]) -> Iterator[str]:
-    """``::error file=...,line=...,title=...::message`` for the gravest story of each procedure and for each finding:
-    GitHub shows ten of a step."""
+    """Yield workflow commands for each subject's causes and worst failure, and then for the other findings.
+
+    The order matters, because GitHub shows only ten annotations of a step.
+    """
     for found in all_found:
+        yield from (_finding_annotation(found, cause) for cause in found.causes)
         for story in found.stories[:1]:
             happened = [line.strip() for line in story_lines(story.shortest)][:-1]
             first = next((at for at, line in enumerate(happened) if BAD_SIGN.search(line)), len(happened) - 1)
             more = len(found.stories) - 1
             lines = [headline(story), *happened[max(0, first + 1 - FEW) : first + 1]]
             lines += [f"and {more} more way{'s' * (more > 1)} to fail: see the summary"] if more else []
-            told = "\n".join([*lines, f"again: {replay_line(found, story.shortest.case)}"])[:LONGEST_MESSAGE]
+            lines += [f"again: {replay_line(found, story.shortest.case)}", *filter(None, [story.lab_nodes])]
+            told = "\n".join(lines)[:LONGEST_MESSAGE]
             yield _annotation("error", found, story.line or found.subject.line, story.verdict.value, told, story.file)
         if (found.worse or found.slow) and not found.stories:
             title = f"worse than {found.base}" if found.worse else "writes stop"
@@ -44,11 +48,13 @@ def annotated(all_found: Sequence[GateResult]) -> Iterator[str]:
         if found.only_read:
             yield _annotation("notice", found, found.subject.line, "read, not run", not_run(found))
     for found in all_found:
-        failing = set(found.errors)
-        for one in found.findings:
-            level = "error" if one in failing else "warning" if one.level in (ERROR, WARNING) else "notice"
-            words = f"{one.seen}: {one.why}. {one.fix} ({one.fact})"
-            yield _annotation(level, found, one.line, one.rule, words, one.file)
+        yield from (_finding_annotation(found, finding) for finding in found.findings if finding not in found.causes)
+
+
+def _finding_annotation(found: GateResult, finding: Finding) -> str:
+    level = "error" if finding in found.errors else "warning" if finding.level in (ERROR, WARNING) else "notice"
+    message = f"{finding.seen}: {finding.why}. {finding.fix} ({finding.fact})"
+    return _annotation(level, found, finding.line, finding.rule, message, finding.file)
 
 
 def about_program(name: str, lines: Sequence[str], *, failed: bool) -> str:
@@ -95,6 +101,7 @@ def summary(all_found: Sequence[GateResult], room: int = SUMMARY_LIMIT, programs
 
 def _section(found: GateResult) -> Iterator[str]:
     yield from (f"### {_cell(found.subject.label)}: {spoken(found.verdict)}", "")
+    yield from (f"- line {cause.line}: `{cause.rule}`: {_cell(cause.seen)}" for cause in found.causes)
     yield from (f"- {_cell(clean(reason))}" for reason in found.reasons)
     if found.base_figures is not None:
         yield f"- before ({_cell(found.base)}): {figures_line(found.base_figures)}"

@@ -1,14 +1,24 @@
-"""A gate's verdict as one HTML page: a picture of each way to fail, the same run on real servers, and what was
-tried."""
+"""The gate's HTML report: findings, stages, and timelines of each failure and of its replay on real servers."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from harness.gate.verdict import GateResult
-from harness.lint import ERROR
+from harness.gate.verdict import GateResult, Story
+from harness.lint import ERROR, NOTE, WARNING
 from harness.rehearsal import single_run
-from harness.report.gate_text import TOLD, brief, figures_line, often, overall, place_of, replay_line, spoken, worst
+from harness.report.gate_text import (
+    TOLD,
+    brief,
+    figures_line,
+    often,
+    overall,
+    place_of,
+    replay_line,
+    replay_result,
+    spoken,
+    worst,
+)
 from harness.report.page import Page, Run, Shown, Table
 from harness.report.wording import said
 from harness.util.shell import clean
@@ -22,23 +32,25 @@ def gate_page(all_found: Sequence[GateResult]) -> Page:
     for found in all_found:
         label = f"{found.subject.label}: " if several else ""
         if len(found.stories) > TOLD:
-            notes.append(f"{label}{len(found.stories) - TOLD} more ways to fail are in gate.json.")
+            notes.append(f"{label}{len(found.stories) - TOLD} more failures are listed in gate.json.")
         if found.partial:
-            notes.append(f"{label}Not everything was tried: {found.partial}")
+            notes.append(f"{label}The gate stopped early: {found.partial}")
         for story in found.stories[:TOLD]:
-            case = story.shortest.case
-            shown = [Shown(story.played or single_run.recorded(case)[1], str(story.shape), replay_line(found, case))]
-            if story.recording is not None:
-                shown.append(Shown(story.recording, "real servers"))
             line = f"line {story.line}{story.file and f' of {story.file}'}: " * bool(found.subject.file and story.line)
             title = f"{label}{line}{story.verdict.value}: {said(story.shortest.reasons[0])}"
-            runs.append(Run(title, tuple(shown), often(story)))
+            runs.append(
+                Run(
+                    title,
+                    _panels(found, story),
+                    "; ".join(filter(None, (often(story), story.lab_nodes, story.replayed))),
+                )
+            )
     tried = [(found.subject.label, stage) for found in all_found for stage in found.stages]
     rows = [(name, f"{s.name}: {s.words}", str(s.tried), str(s.bad), "yes" if s.whole else "no") for name, s in tried]
     bad = frozenset(number for number, (_, stage) in enumerate(tried) if stage.bad)
-    heads = ("subject", "what was tried", "runs", "end badly", "complete")
+    heads = ("subject", "stage", "runs", "failed", "complete")
     first = 0 if several else 1  # the first column is left out where it would say the same in each row
-    stages = Table("What was tried", heads[first:], tuple(row[first:] for row in rows), bad)
+    stages = Table("Stages", heads[first:], tuple(row[first:] for row in rows), bad)
     return Page(
         title="gate: " + ", ".join(found.subject.label for found in all_found),
         verdict=spoken(overall(all_found)),
@@ -51,16 +63,29 @@ def gate_page(all_found: Sequence[GateResult]) -> Page:
     )
 
 
+def _panels(found: GateResult, story: Story) -> tuple[Shown, ...]:
+    """Return the simulated run and its replay. Only a replay that confirms the failure is shown as one."""
+    case = story.shortest.case
+    recording = story.played or single_run.recorded(case)[1]
+    simulated = Shown(recording, str(story.shape), replay_line(found, case), (story.verdict.value, "wrong"))
+    if story.recording is None:
+        return (simulated,)
+    heading = (replay_result(story), "wrong" if story.is_confirmed else "open")
+    return simulated, Shown(story.recording, "real servers", heading=heading)
+
+
 def _facts(all_found: Sequence[GateResult]) -> Iterator[tuple[str, str]]:
     if len(all_found) == 1:
         (found,) = all_found
         yield "procedure", found.subject.label
-        yield "plan's digest", found.digest
+        if not found.runs:
+            return
+        yield "plan digest", found.digest
         yield "clusters", str(len(found.shapes))
-        yield "runs that end well", f"{found.figures.survived:.1f} %"
-        yield "longest time without an answer to writes", f"{worst(found.figures.stall):.0f} s"
-        yield "longest time without a majority", f"{worst(found.figures.without):.0f} s"
-        yield "longest time without a server to spare", f"{worst(found.figures.at_zero):.0f} s"
+        yield "runs that passed", f"{found.figures.survived:.1f} %"
+        yield "longest write stall", f"{worst(found.figures.stall):.0f} s"
+        yield "longest time without quorum", f"{worst(found.figures.without):.0f} s"
+        yield "longest time with no failure tolerated", f"{worst(found.figures.at_zero):.0f} s"
     else:
         for found in all_found:
             yield found.subject.label, f"{spoken(found.verdict)}; plan {found.digest}; {figures_line(found.figures)}"
@@ -70,13 +95,13 @@ def _facts(all_found: Sequence[GateResult]) -> Iterator[tuple[str, str]]:
 
 
 def _findings(all_found: Sequence[GateResult], first: int) -> Table:
-    """Errors first; the columns from number ``first`` on."""
+    """Return the findings, ordered by severity with the causes first, without the columns before ``first``."""
     pairs = [(found, one) for found in all_found for one in found.findings]
-    pairs.sort(key=lambda pair: pair[1].level != ERROR)
+    pairs.sort(key=lambda pair: (pair[1] not in pair[0].causes, (ERROR, WARNING, NOTE).index(pair[1].level)))
     rows = []
     for found, one in pairs:
         where = place_of(found, one.line, one.file)
         rows.append((where, str(one.line), f"{one.level}: {one.rule}", clean(one.seen), clean(one.fix))[first:])
     bad = frozenset(number for number, (_, one) in enumerate(pairs) if one.level == ERROR)
-    heads = ("where", "line", "rule", "seen", "what to write")
-    return Table("What the rules find in it", heads[first:], tuple(rows), bad)
+    heads = ("where", "line", "rule", "problem", "fix")
+    return Table("Lint findings", heads[first:], tuple(rows), bad)

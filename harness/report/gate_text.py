@@ -6,12 +6,13 @@ import re
 import shlex
 from collections.abc import Iterator, Sequence
 from dataclasses import asdict
+from itertools import islice
 from typing import Any
 
 from harness.gate.cluster_matrix import ClusterVariant
 from harness.gate.comparison import AT_ZERO_MORE, STALL_MORE, SURVIVED_LESS
-from harness.gate.verdict import NOTHING, PASSED, Figures, GateResult, Story
-from harness.lint import ERROR, WAITS
+from harness.gate.verdict import MAX_DETAILED_FAILURES, NOTHING, PASSED, Figures, GateResult, Story
+from harness.lint import ERROR, WAITS, Finding
 from harness.procedures.plan import API_VERSION
 from harness.rehearsal.case import Case
 from harness.report.rehearsal import replay, story_lines, subject, summary_data
@@ -19,7 +20,7 @@ from harness.search.receipt import FIRST_ROUND, LESS, SPOKEN
 from harness.search.rehearse import Words
 from harness.util.shell import clean
 
-TOLD = 5
+TOLD = MAX_DETAILED_FAILURES
 """Stories that are told in full; the others are counted."""
 
 
@@ -27,7 +28,7 @@ def gate_lines(all_found: Sequence[GateResult], *, details: bool = True) -> list
     """For each subject its verdict, what comes next, and every way to fail. ``details``: also what happened, and all
     that was tried."""
     lines = [line for found in all_found for line in [*_one(found, details=details), ""]]
-    more = [] if details else ["more: -v tells what happened; --report DIR draws it"]
+    more = [] if details else ["more: use -v for the event log, or --report DIR for an HTML timeline"]
     return [*lines[:-1], *more]
 
 
@@ -39,22 +40,14 @@ def _one(found: GateResult, *, details: bool) -> Iterator[str]:
     elif found.stories:
         yield f"next: {replay_line(found, found.stories[0].shortest.case)}"
     yield ""
+    yield from (_finding_line(found, cause, details=details) for cause in found.causes)
     for story in found.stories[:TOLD]:
-        yield f"{place_of(found, story.line, story.file)}: {headline(story)}"
-        if details:
-            example, node = found.subject.example, story.shortest.case.wanted.node
-            other = example.node if example is not None and example.named and example.node != node else ""
-            yield f"  shortest, on {story.shape}{other and f'; {node} in place of {other}'}:"
-            yield from (f"    {line}" for line in story_lines(story.shortest))
-            yield f"  replay: {replay_line(found, story.shortest.case)}"
-            yield from real_lines(story)
+        yield from _failure_lines(found, story, details=details)
     if len(found.stories) > TOLD:
         yield f"and {len(found.stories) - TOLD} more ways to fail: -o json tells all"
-    for one in found.findings:
-        place = f"{one.file}:{one.line}" if found.subject.file else f"step {one.line}"
-        more = f" ({clean(one.why)}) -> {clean(one.fix)}" if details else ""
-        if details or one.level == ERROR or one.rule == WAITS:
-            yield f"{place}: {one.level}: {one.rule}: {clean(one.seen)}{more}"
+    for finding in found.findings:
+        if finding not in found.causes and (details or finding.level == ERROR or finding.rule == WAITS):
+            yield _finding_line(found, finding, details=details)
     for refused in found.refused:
         yield f"{place_of(found, refused.line, refused.file)}: not tried: {clean(refused.what)}"
     if found.refused and found.verdict == NOTHING:
@@ -67,6 +60,8 @@ def _one(found: GateResult, *, details: bool) -> Iterator[str]:
         yield not_run(found)
     if found.way:
         yield f"how: {clean(found.way)}"
+    if not found.stages:
+        return
     yield f"tried: {found.runs} runs on {len(found.shapes)} clusters{f'; {found.partial}' if found.partial else ''}"
     if not details:
         return
@@ -80,6 +75,25 @@ def _one(found: GateResult, *, details: bool) -> Iterator[str]:
         why = story.excuse or "with two faults a person may have to mend something"
         runs = f"{story.count} runs end" if story.count > 1 else "1 run ends"
         yield f"told: {runs} {story.verdict.value}: {clean(story.words)} (does not count: {why})"
+
+
+def _failure_lines(found: GateResult, story: Story, *, details: bool) -> Iterator[str]:
+    yield f"{place_of(found, story.line, story.file)}: {headline(story)}"
+    if details:
+        example, node = found.subject.example, story.shortest.case.wanted.node
+        other = example.node if example is not None and example.named and example.node != node else ""
+        yield f"  shortest, on {story.shape}{other and f'; {node} in place of {other}'}:"
+        yield from (f"    {line}" for line in story_lines(story.shortest))
+        yield f"  replay: {replay_line(found, story.shortest.case)}"
+        if story.lab_nodes:
+            yield f"  note: {story.lab_nodes}"
+    yield from islice(real_lines(story), None if details else 1)
+
+
+def _finding_line(found: GateResult, finding: Finding, *, details: bool) -> str:
+    place = f"{finding.file}:{finding.line}" if found.subject.file else f"step {finding.line}"
+    advice = f" ({clean(finding.why)}) -> {clean(finding.fix)}" if details else ""
+    return f"{place}: {finding.level}: {finding.rule}: {clean(finding.seen)}{advice}"
 
 
 def not_run(found: GateResult) -> str:
@@ -101,8 +115,8 @@ def brief(found: GateResult) -> str:
     """The reason for the verdict in one sentence: how many runs end badly, and other findings."""
     bad = sum(story.count for story in found.stories)
     calm = sum(stage.bad for stage in found.stages if stage.name in ("calm", "schedules")) if bad else 0
-    parts = [f"{bad} of {found.runs} runs end badly" if bad else f"none of {found.runs} runs ends badly"]
-    parts[0] += f", {calm} of them although nothing fails" if calm else ""
+    parts = [f"{bad or 'none'} of {found.runs} run{'s' * (found.runs != 1)} failed" if found.runs else "not run"]
+    parts[0] += f", {calm} of them without any fault" if calm else ""
     parts += [found.missing] if found.verdict == NOTHING else []
     if found.verdict == PASSED:
         tried, cells = found.coverage
@@ -149,10 +163,15 @@ def often(story: Story) -> str:
     return f"{runs}{where} ({', '.join(story.stages)})"
 
 
+def replay_result(story: Story) -> str:
+    """Describe whether the replay on real servers confirms ``story``."""
+    return "confirmed: the same check failed" if story.is_confirmed else f"inconclusive: {clean(story.mismatch)}"
+
+
 def real_lines(story: Story) -> Iterator[str]:
+    """Yield the result of the replay on real servers, followed by its event log."""
     if story.real is not None:
-        same = "too" if story.real.bad else "not"
-        yield f"  on real servers: fails {same}: ends {story.real.verdict.value}"
+        yield f"  on real servers: {replay_result(story)}"
         yield from (f"    {line}" for line in story_lines(story.real))
     elif story.replayed:
         yield f"  {story.replayed}"
@@ -253,6 +272,7 @@ def _story_data(found: GateResult, story: Story) -> dict[str, Any]:
         "onRealServers": summary_data(story.real, _words(found, story.real.case))
         if story.real is not None
         else story.replayed or None,
+        "confirmedOnRealServers": story.is_confirmed,
     }
 
 

@@ -251,7 +251,7 @@ def test_every_output_tells_the_same(caught: GateResult, passed: GateResult) -> 
     line = caught.stories[0].line
     assert f"change.md:{line}: unsafe: nb" in text
     assert as_data["subjects"][0]["stories"][0]["line"] == line
-    first = next(iter(annotated(both)))
+    first = list(annotated(both))[len(caught.causes)]
     assert first.startswith(f"::error file=change.md,line={line},title=ovnswap gate%3A unsafe::unsafe: nb")
     assert "%0A" in first
     assert "\n" not in first

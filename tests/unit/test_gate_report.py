@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import re
+from contextlib import closing
 from dataclasses import replace
 from xml.etree import ElementTree
 
@@ -9,13 +11,20 @@ import pytest
 from support_page import Reader
 from test_gate import ONE, upstream
 
+from harness import create_cluster, procedures
 from harness.cluster.recording import Kind
+from harness.cluster.spec import ClusterSpec
 from harness.commands.plays import of_procedure
 from harness.gate.cluster_matrix import PROFILES
+from harness.gate.gate import gate
+from harness.gate.subject import of_file
 from harness.gate.verdict import GateResult
+from harness.report.gate_github import annotated
 from harness.report.gate_junit import junit
 from harness.report.gate_page import gate_page
+from harness.report.gate_text import gate_lines
 from harness.report.lint import sarif
+from harness.report.markdown import runbook
 from harness.report.page import render
 
 
@@ -66,3 +75,39 @@ def test_junit_has_only_attributes_that_jenkins_accepts(failed: GateResult) -> N
 def test_sarif_location_is_uri_reference(failed: GateResult, path: str, uri: str) -> None:
     (result,) = sarif([replace(failed.findings[0], file=path)])["runs"][0]["results"]
     assert result["locations"][0]["physicalLocation"]["artifactLocation"]["uri"] == uri
+
+
+def test_stage_is_incomplete_if_gate_stops_after_first_run(failed: GateResult) -> None:
+    assert [(stage.tried, stage.whole) for stage in failed.stages if stage.name == "calm"] == [(1, False)]
+
+
+def test_unconfirmed_replay_is_neither_red_nor_green(failed: GateResult) -> None:
+    story = failed.stories[0]
+    replayed = replace(story, real=story.shortest, recording=story.played, mismatch="a different check failed")
+    html = Reader(render(gate_page([replace(failed, stories=(replayed,))])))
+    assert [len(html.named("span", style)) for style in ("wrong", "open", "good")] == [1, 1, 0]
+
+
+@pytest.mark.slow
+def test_missing_kick_is_reported_first_and_with_addresses_of_runbook() -> None:
+    nodes = (("db-a", "10.0.0.1"), ("db-b", "10.0.0.2"), ("db-c", "10.0.0.3"))
+    with closing(create_cluster("sim", ClusterSpec(spares=0, nodes=nodes))) as lab:
+        view = lab.view()
+    plan = procedures.guarded.remove(view, "db-b")
+    sections = re.split(r"(?m)^(?=## )", runbook(plan, plan.forecast(view), view))
+    page = "".join(section for section in sections if not re.match(r"## \d+\. remove \S+ from sb", section))
+    found = gate(of_file(page.encode(), "plan.md")[0], ONE)
+
+    cause, symptom, *others = annotated([found])
+    assert "title=ovnswap gate%3A ONE-DATABASE::" in cause
+    assert "ONE-DATABASE" in gate_lines([found])[3]
+    story = found.stories[0]
+    assert story.line == found.causes[0].line
+    assert story.played is not None
+    stopped_at = next(step.number for step in story.played.steps if step.outcome == "failed")
+    assert stopped_at > 1
+    assert f"step {stopped_at} " in story.shortest.reasons[0]
+    messages = "".join([cause, symptom.partition("again: ")[0], *others])
+    assert "10.0.0.2" in story.shortest.reasons[0]
+    assert "172.18." not in messages
+    assert {lane.node for lane in story.played.lanes} == {"10.0.0.1", "db-b", "10.0.0.3"}

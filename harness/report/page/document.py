@@ -50,6 +50,12 @@ class Shown:
     recording: Recording
     where: str = ""
     replay: str = ""
+    heading: tuple[str, str] | None = None
+    """The result and its CSS class (good, wrong or open), if they differ from the recording's own verdict."""
+
+    @property
+    def result(self) -> tuple[str, str]:
+        return self.heading or (self.recording.verdict, "wrong" if self.recording.bad else "good")
 
 
 @dataclass(frozen=True, slots=True)
