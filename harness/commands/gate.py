@@ -32,6 +32,7 @@ from harness.gate import gate as judge
 from harness.gate.cluster_matrix import IN_USE, PROFILES, USUAL
 from harness.gate.gate import Settings
 from harness.gate.subject import VERBS, Subject, by_name, of_file, of_function, of_saved_plan, ours
+from harness.gate.unreadable_export import reject_unreadable_export
 from harness.gate.verdict import FAILED, NOTHING, PASSED, GateResult
 from harness.mutation import scoring
 from harness.mutation.runs import MutantResult
@@ -239,6 +240,8 @@ def gate(context: click.Context, /, subjects: tuple[str, ...], search_root: Path
         context.exit(measured(subjects, asked, settings))
     given = [_given(name, asked, home) for name in subjects]
     old = _given(asked.base, replace(asked, verb=asked.verb or "all"), home) if asked.base is not None else None
+    if old is not None and old.rejected is not None:
+        raise BadInput(f"cannot compare with {asked.base}", why=old.rejected.only_read, todo="use another --against")
     found: list[GateResult] = []
     with stopping() as stop:
         settings = replace(settings, stopped=stop)
@@ -268,9 +271,13 @@ class _Given:
     subjects: Sequence[Subject]
     program: Subject | None = None
     unread: BadInput | None = None
+    rejected: GateResult | None = None
+    """The verdict for an export that cannot be run, because an edit is not understood."""
 
     def on_its_release(self, settings: Settings) -> Settings:
         """``settings`` with the release of Kube-OVN that the file names, if it names just one."""
+        if self.rejected is not None:
+            return settings
         text = (self.program or self.subjects[0]).data.decode(errors="replace")
         named = {
             *re.findall(r"(?i)kube-ovn[ :：版本]+v?(1\.\d\d\.\d{1,3})(?!\d)", re.sub(r"\S+/kube-ovn:\S+", "", text))
@@ -283,6 +290,8 @@ class _Given:
 
     def judged(self, settings: Settings) -> list[GateResult]:
         """Raises :class:`BadInput` for what can be neither run nor read."""
+        if self.rejected is not None:
+            return [self.rejected]
         if self.program is not None:
             try:
                 ran = _gate(self.program, settings)
@@ -312,6 +321,10 @@ def _given(name: str, asked: GateOptions, home: ClusterSpec | None) -> _Given:
     if Path(name).is_file() and is_saved_plan(read_bytes(name)):  # A YAML plan must not be run as a playbook.
         return _Given(_subjects(name, asked, home))
     check_not_procedure_module(name)
+    if Path(name).is_file() and is_export(content := read_bytes(name)):  # Its steps are run, even if it is a script.
+        with reading(name):
+            rejected = reject_unreadable_export(content, name)
+        return _Given([], rejected=rejected) if rejected else _Given(_subjects(name, asked, home))
     runs, unread = programs.is_program(name), None
     subjects: list[Subject] = []
     try:
@@ -319,7 +332,7 @@ def _given(name: str, asked: GateOptions, home: ClusterSpec | None) -> _Given:
     except BadInput as error:
         none = isinstance(error, NotARunbook) and not (runs and programs.calls_others(name))
         is_typed = " not understood" in str(error) or runbook.AIMLESS in str(error)
-        if none or "`ovnswap plan` wrote" in str(error) or not (runs or is_typed):
+        if none or not (runs or is_typed):
             raise
         unread = error
     runs = runs or any(one.typed for one in subjects)
@@ -538,7 +551,7 @@ def _compare(found: Sequence[GateResult], old: _Given, settings: Settings) -> No
     """Compare each result with the base's procedure of the same verb; a program with the base's program."""
     by_verb = {subject.verb: _Given([subject]) for subject in old.subjects}
     by_verb |= {"run": old} if old.program is not None else {}
-    for one in found:
+    for one in (result for result in found if result.stages):
         if one.subject.verb not in by_verb:
             raise BadInput(f"the base has no procedure to {one.subject.verb} a node", todo="name another --against")
         (before,) = by_verb[one.subject.verb].judged(settings)

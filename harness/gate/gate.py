@@ -87,7 +87,7 @@ def gate(subject: Subject, settings: Settings = Settings(), tell: Tell = lambda 
 
 
 def _runbook_names(subject: Subject, shape: ClusterVariant) -> RunbookNames:
-    saved = runbook.saved(subject.data, subject.file) if subject.file else None
+    saved = subject.stored or (runbook.saved(subject.data, subject.file) if subject.file else None)
     return RunbookNames.of(saved[0], *subject.plan(shape)) if saved else RunbookNames({})
 
 

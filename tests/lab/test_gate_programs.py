@@ -200,9 +200,9 @@ def test_one_mistake_is_found_where_it_is(tmp_path: Path, name: str, is_right: b
     if not is_right:
         errors = [line for line in result.stdout.splitlines() if line.startswith("::error ")]
         assert any(line.startswith(f"::error file={path},line={pair.line},") for line in errors)
-        assert pair.words in errors[0]
-        assert errors[0].count("%0A") <= 6
-        assert f"again: ovnswap rehearse {path} --as-is" in errors[0]
+        (failure,) = (line for line in errors if f"again: ovnswap rehearse {path} --as-is" in line)
+        assert pair.words in failure
+        assert failure.count("%0A") <= 6
 
 
 RESTARTED = f"""#!/bin/bash

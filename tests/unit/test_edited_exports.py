@@ -115,6 +115,24 @@ def test_no_edit_of_changing_command_is_ignored() -> None:
         assert unclear or plan.steps != original
 
 
+@pytest.mark.parametrize("form", ["md", "sh"])
+def test_gate_fails_export_with_edit_that_is_not_understood(form: str, tmp_path: Path) -> None:
+    path = tmp_path / f"plan.{form}"
+    path.write_text(edit(form, "--replicas=4", "--replicas=four"))
+    subject = gate(path)
+    assert subject["verdict"] == "failed"
+    (finding,) = subject["findings"]
+    assert finding["rule"] == "NOT-UNDERSTOOD"
+    assert "kubectl scale" in path.read_text().splitlines()[finding["line"] - 1]
+
+
+@pytest.mark.parametrize("verb", ["null", "[]", '"add", "new": null'])
+def test_gate_fails_export_with_damaged_plan_comment(verb: str, tmp_path: Path) -> None:
+    path = tmp_path / "plan.md"
+    path.write_text(edit("md", '"verb": "replace"', f'"verb": {verb}'))
+    assert gate(path)["verdict"] == "failed"
+
+
 def test_lint_reports_wrong_replica_count_at_edited_line(tmp_path: Path) -> None:
     path = tmp_path / "plan.md"
     path.write_text(edit("md", "--replicas=3", "--replicas=2"))

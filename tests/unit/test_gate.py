@@ -261,7 +261,7 @@ def test_every_output_tells_the_same(caught: GateResult, passed: GateResult) -> 
     assert "### change.md: failed" in summary(both)
     page = render(gate_page([caught]))
     assert "gate: change.md" in page
-    assert "no majority" in page
+    assert "no quorum" in page
 
 
 @pytest.mark.parametrize("room", [40, 300, 2000, 5000])
