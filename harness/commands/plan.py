@@ -77,7 +77,7 @@ def _plan(
 
         check_release(made, found.view)
     shown = partial(_lines, made, found, source, commands=commands, details=details)
-    todo = [f"ovnswap {command} {asked.typed}" for command in ("rehearse", "apply")]
+    todo = [same_cluster.suggest(command, *asked.arguments) for command in ("rehearse", "apply")]
     if form != FORMS[0]:
         write(_written(made, found, form, source), path)
     else:
@@ -143,7 +143,7 @@ def _lines(
     rows, about = made.forecast(found.view), source.example_lines()
     typed = typed_lines(made.steps, found.view) if commands or made.procedure == "documented" else ()
     made = replace_fields(made, checks=completed_checks(made.checks), notes=tuple(map(completed, made.notes)))
-    times, todo = durations(made, found.view), [] if about or made.refusals else [*map(completed, todo)]
+    times, todo = durations(made, found.view), [] if about or made.refusals else todo
     lines = [*(Line(line, "warning") for line in about), *([Line("")] if about else [])]
     if steps or typed or details:
         lines += plan_lines(made, rows, typed, times, source.lab_words, todo, details=details)

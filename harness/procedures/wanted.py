@@ -25,6 +25,7 @@ from harness.procedures.restore import restore
 from harness.procedures.retire import retire
 from harness.procedures.saved import as_saved
 from harness.steps import RemoveChassis, RestartOutdated, RestoreBackup, RollNextPod, StopCentral
+from harness.util.shell import word
 
 
 @dataclass(frozen=True, slots=True)
@@ -58,21 +59,33 @@ class Wanted:
         return f"{self.verb} {self.node}" + (f" with {self.spare}" if self.spare else "")
 
     @property
-    def subject(self) -> str:
-        """The verb and its nodes as they are typed: ``replace OLD --with NEW``."""
+    def subject_arguments(self) -> tuple[str, ...]:
+        """The verb and its nodes as command-line arguments, such as ``("replace", OLD, "--with", NEW)``."""
         if self.verb == "recover":
-            given = [*(f"--gone {one}" for one in self.gone), *([f"--copy {self.node}"] if self.node else [])]
-            return " ".join(["recover", *given])
+            gone = (argument for node in self.gone for argument in ("--gone", node))
+            return ("recover", *gone, *(("--copy", self.node) if self.node else ()))
+        if self.from_kubernetes:
+            return (self.verb, self.node, "--from-kubernetes")
         option = "--database" if self.verb == "restore" else "--with"
-        further = " --from-kubernetes" if self.from_kubernetes else f" {option} {self.spare}" if self.spare else ""
-        return f"{self.verb} {self.node}{further}"
+        return (self.verb, self.node, *((option, self.spare) if self.spare else ()))
+
+    @property
+    def arguments(self) -> tuple[str, ...]:
+        """The arguments of ``ovnswap apply`` for this request."""
+        options = ["--procedure", self.procedure] if self.procedure != "guarded" else []
+        options += ["--accept-stall"] * self.accept_stall + ["--mend"] * self.mend
+        options += ["--agents-at-once", str(self.at_once)] if self.at_once else []
+        return (*self.subject_arguments, *options)
+
+    @property
+    def subject(self) -> str:
+        """The verb and its nodes for display, such as ``replace OLD --with NEW``."""
+        return " ".join(self.subject_arguments)
 
     @property
     def typed(self) -> str:
-        """As it stands behind ``ovnswap apply``."""
-        options = f" --procedure {self.procedure}" if self.procedure != "guarded" else ""
-        options += " --accept-stall" * self.accept_stall + " --mend" * self.mend
-        return f"{self.subject}{options}" + (f" --agents-at-once {self.at_once}" if self.at_once else "")
+        """The :attr:`arguments`, quoted for a shell."""
+        return " ".join(word(argument) for argument in self.arguments if argument)
 
     @classmethod
     def of(cls, record: RunRecord) -> Wanted:

@@ -55,8 +55,9 @@ def subject(case: Case) -> str:
 def replay(case: Case, words: Words, backend: str = "sim") -> str:
     """The line that runs ``case`` again, with its story."""
     runs = case.wanted.procedure == "script"
-    line = ["ovnswap", "rehearse", *([words.subject, "--as-is"] if runs else words.subject.split(" "))]
     saved = runs or words.subject != subject(case)
+    line = ["ovnswap", "rehearse", *([words.subject] if saved else case.wanted.subject_arguments)]
+    line += ["--as-is"] if runs else []
     if words.node:
         line += ["--node", words.node]
     line += ["--verb", words.verb] if words.verb else []

@@ -9,6 +9,10 @@ import pytest
 from support_cli import LEAVER, ovnswap
 from support_page import Reader
 
+from harness.cluster.spec import ClusterSpec
+from harness.procedures.wanted import Wanted
+from harness.rehearsal.case import Case
+from harness.report.rehearsal import replay
 from harness.search import rehearse
 from harness.search.estimate import Estimate
 
@@ -27,6 +31,11 @@ def test_rehearse_prints_estimate_before_first_run(monkeypatch: pytest.MonkeyPat
     result = ovnswap("rehearse", "remove", LEAVER, "--runs", "1000")
     assert result.exit_code == 99
     assert "1,000 runs take about 10 min" in result.stderr
+
+
+def test_replay_command_keeps_file_name_with_spaces() -> None:
+    case = Case(Wanted("guarded", "remove", LEAVER), ClusterSpec(spares=1))
+    assert shlex.split(replay(case, rehearse.Words("my plan.md")))[2] == "my plan.md"
 
 
 def test_partial_report_has_plan_steps_and_timeline(tmp_path: Path) -> None:
