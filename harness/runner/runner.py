@@ -274,7 +274,8 @@ class Runner:
             return view
         if not self._changed:
             raise Refused(left.seen, why=left.why, todo=left.todo)
-        raise StepFailed(left.seen, why=left.why, todo=left.todo or self._advice())
+        todo = f"{left.todo}; ovnswap resume continues from the current state" if left.todo else self._advice()
+        raise StepFailed(left.seen, why=left.why, todo=todo)
 
     def _await(self, number: int, step: Step) -> None:
         last, united = "", self._executor.now()

@@ -556,7 +556,7 @@ class ScaleIn(Scale):
                 return Problem(
                     f"scaling would delete pod {pod.name} on {pod.node}",
                     why="its server is a live member",
-                    todo="wait until the pod that should go is Pending or NotReady",
+                    todo="do not scale the Deployment manually",
                 )
         return None
 
