@@ -5,6 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 
 from harness.cluster import ClusterView
+from harness.commands.output import say
 from harness.commands.textfiles import TextFiles
 from harness.errors import BadInput, NothingToDo, PlanStale, Refused, reading
 from harness.procedures.plan import Plan, is_python_procedure
@@ -52,16 +53,24 @@ def plan_anew(
     return made
 
 
-def require_rehearsal(plan: Plan, path: Path, least: str = receipt.ALL) -> receipt.Receipt:
-    """The receipt at ``path``. Raises :class:`Refused` unless it is of ``plan``, and ``least`` was tried and passed."""
+def require_rehearsal(
+    plan: Plan, path: Path, least: str = receipt.ALL, *, every_fault: bool = False
+) -> receipt.Receipt:
+    """Return the receipt at ``path``, and print a warning if it omits fault types.
+
+    Raises :class:`Refused` unless it is for ``plan`` and is sufficient according to :meth:`receipt.Receipt.lacks`.
+    """
     with reading(str(path)):
         found = receipt.load(TextFiles().read(str(path), "--require-rehearsal"), str(path))
         receipt.fits(found, plan)
-    if found.lacks(least):
-        raise Refused(receipt.words(found), why="a rehearsal that has passed is required", todo=again(found))
+    if why := found.lacks(least, every_fault=every_fault):
+        raise Refused(f"the receipt is rejected: it covers {receipt.coverage(found)}", why=why, todo=again(found))
+    if warning := receipt.warning(found):
+        say(f"warning: {warning}")
     return found
 
 
 def again(found: receipt.Receipt) -> str:
-    """Advice for a receipt that is not enough."""
-    return f"{receipt.AGAIN}{', and let it try everything: no --time-budget, no --runs' if found.partial else ''}"
+    """Return the fix for a receipt that is not sufficient."""
+    limits = ["--time-budget", "--runs"] * bool(found.partial) + ["--faults"] * bool(found.omitted_faults)
+    return receipt.AGAIN + (f", and without {' or '.join(limits)}" if limits else "")

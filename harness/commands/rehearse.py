@@ -168,11 +168,7 @@ def saved(
         with reading(str(check)):
             found = receipt.load(TextFiles().read(str(check), "--check"), str(check))
             receipt.fits(found, plan)
-        write(receipt.words(found), None)
-        if why := found.lacks(RehearseOptions.of(context.params).at_least or receipt.ALL):
-            say(f"ovnswap: this receipt does not do: {why} -> {again(found)}")
-            context.exit(ExitCode.FAILED)
-        return
+        context.exit(_report_receipt(found, RehearseOptions.of(context.params).at_least))
     if plan is not None and verb:
         raise BadInput("--verb has no effect with a saved plan", why="the plan has a verb", todo="remove the option")
     if plan is not None and not node:
@@ -181,6 +177,18 @@ def saved(
     from harness.commands.runbooks import Book
 
     _rehearse(context, None, book=Book(text.encode(), name, node, verb or "", plan=plan), file=file)
+
+
+def _report_receipt(found: receipt.Receipt, least: str | None) -> ExitCode:
+    """Print whether ``--check`` accepts the receipt and what it covers, and return the exit code."""
+    if why := found.lacks(least or receipt.ALL, every_fault=least is not None):
+        write(f"rejected: {receipt.coverage(found)}" if found.verdict == "passed" else receipt.words(found), None)
+        say(f"ovnswap: the receipt is not sufficient: {why} -> {again(found)}")
+        return ExitCode.FAILED
+    write(receipt.words(found), None)
+    if warning := receipt.warning(found):
+        say(f"warning: {warning}")
+    return ExitCode.OK
 
 
 def _rehearse(

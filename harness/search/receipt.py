@@ -47,12 +47,23 @@ class Receipt:
     source: str
     fields: Mapping[str, Any]
 
-    def lacks(self, least: str = ALL) -> str:
-        """Why it is not the receipt of a rehearsal that has tried ``least`` (of :data:`EXTENTS`) and passed, or ""."""
+    @property
+    def omitted_faults(self) -> tuple[str, ...]:
+        """The fault types that the rehearsal did not select."""
+        return tuple(name for name in FAULTS if name not in self.faults)
+
+    def lacks(self, least: str = ALL, *, every_fault: bool = False) -> str:
+        """Return why the receipt is not sufficient, or "" if the rehearsal passed and covers ``least``.
+
+        ``least`` is one of :data:`EXTENTS`. It refers to the selected fault types, unless ``every_fault`` is set.
+        """
         if self.verdict != "passed":
             return "the rehearsal has not passed"
-        enough = EXTENTS.index(self.tried) >= EXTENTS.index(least)
-        return "" if enough else f"not {SPOKEN[least]} was tried ({self.partial})"
+        if EXTENTS.index(self.tried) < EXTENTS.index(least):
+            return f"not {SPOKEN[least]} was tried ({self.partial})"
+        if every_fault and self.omitted_faults:
+            return f"--at-least {least} requires all {len(FAULTS)} fault types"
+        return ""
 
 
 def document(
@@ -171,18 +182,34 @@ def load(text: str, source: str) -> Receipt:
     return Receipt(digest, str(verdict), partial or "", tuple(faults), extent, source, data)
 
 
-def words(receipt: Receipt) -> str:
-    """What a receipt says, in one line."""
-    fields = receipt.fields
-    tried = f"{fields.get('runs')} of {fields.get('runsThereAre')} runs"
-    tried += f" ({SPOKEN[FIRST_ROUND]})" if receipt.tried == FIRST_ROUND else ""
+def coverage(receipt: Receipt) -> str:
+    """Describe the runs and the fault types that the receipt covers."""
+    fields, omitted = receipt.fields, receipt.omitted_faults
+    runs = f"{fields.get('runs', '?')} of {fields.get('runsThereAre', '?')} runs"
+    runs += " (the first round is complete)" if receipt.tried == FIRST_ROUND else ""
     plans = fields.get("faultPlans", "single faults")
-    tried += f" with {plans}" if plans != "single faults" else ""
-    if not fields.get("again", {}).get("deterministic", True):
-        tried += ", which were NOT DETERMINISTIC"
-    of = f"{receipt.verdict}: {tried}" + (f", partial: {receipt.partial}" if receipt.partial else "")
-    left = [name for name in FAULTS if name not in receipt.faults]
-    return of + (f"; not tried: {', '.join(left)}" if left else "; every kind of fault")
+    runs += f" with {plans}" if plans != "single faults" else ""
+    if isinstance(again := fields.get("again"), dict) and not again.get("deterministic", True):
+        runs += ", which were NOT DETERMINISTIC"
+    runs += f", partial: {receipt.partial}" if receipt.partial else ""
+    if not omitted:
+        return f"{runs}; all {len(FAULTS)} fault types were selected"
+    selected = [name for name in FAULTS if name not in omitted]
+    names = ", ".join(selected) if len(selected) <= len(omitted) else f"all except {', '.join(omitted)}"
+    return f"{runs}; only {len(selected)} of {len(FAULTS)} fault types were selected ({names})"
+
+
+def words(receipt: Receipt) -> str:
+    """Return the receipt's verdict and coverage in one line."""
+    return f"{receipt.verdict}: {coverage(receipt)}"
+
+
+def warning(receipt: Receipt) -> str:
+    """Return the warning for a receipt that is accepted although it omits fault types, or "" if it omits none."""
+    if not receipt.omitted_faults:
+        return ""
+    problem = f"the receipt omits {len(receipt.omitted_faults)} of {len(FAULTS)} fault types"
+    return f"{problem} (the plan was not tested against them) -> rehearse it without --faults"
 
 
 def fits(receipt: Receipt, plan: Plan) -> None:

@@ -13,6 +13,7 @@ import pytest
 from support_cli import ovnswap
 
 from harness.errors import ExitCode
+from harness.rehearsal.fault_catalogue import FAULTS
 from harness.rehearsal.statistics import Tally
 from harness.report.rehearsal_live import RehearsalLive
 from harness.search import receipt
@@ -67,16 +68,31 @@ def test_a_receipt_is_held_against_what_is_demanded(
 ) -> None:
     plan, path = tmp_path / "plan.json", tmp_path / "receipt.json"
     assert ovnswap("plan", *REMOVE, "--backend", "sim", "-o", "json", "-f", str(plan)).exit_code == 0
-    fields = {"kind": receipt.KIND, "format": receipt.FORMAT, "verdict": "passed", "faults": ["crash"]}
+    fields = {"kind": receipt.KIND, "format": receipt.FORMAT, "verdict": "passed", "faults": list(FAULTS)}
     fields |= {"planDigest": json.loads(plan.read_text())["digest"], "partial": partial, "runs": tried}
     path.write_text(json.dumps({**fields, "coverage": {"cellsTried": tried, "cells": 800}}))
     options = ("--at-least", least) if least else ()
     result = ovnswap("rehearse", str(plan), "--check", str(path), *options)
     assert result.exit_code == code, result.output
-    assert ("each kind of fault at each step" in result.stdout) == (tried == 800 and partial is not None)
+    assert ("first round" in result.stdout) == (tried == 800 and partial is not None)
+    assert result.stdout.startswith("passed") == (code == 0)
+    assert "warning" not in result.stderr
     checked = ovnswap("check", str(plan), "--backend", "sim", "--require-rehearsal", str(path), *options)
     assert checked.exit_code == (ExitCode.REFUSED if code else ExitCode.OK), checked.output
     assert checked.stdout.startswith("NO-GO" if code else "GO")
+
+
+@pytest.mark.parametrize("least", [None, "first-round", "all"])
+def test_receipt_with_some_faults_warns_or_fails_at_least(tmp_path: Path, least: str | None) -> None:
+    plan, path = tmp_path / "plan.json", tmp_path / "receipt.json"
+    assert ovnswap("plan", *REMOVE, "--backend", "sim", "-o", "json", "-f", str(plan)).exit_code == 0
+    fields = {"kind": receipt.KIND, "format": receipt.FORMAT, "verdict": "passed", "faults": ["lost-answer"]}
+    path.write_text(json.dumps({**fields, "planDigest": json.loads(plan.read_text())["digest"], "partial": None}))
+    options = ("--at-least", least) if least else ()
+    result = ovnswap("rehearse", str(plan), "--check", str(path), *options)
+    assert result.exit_code == (ExitCode.FAILED if least else ExitCode.OK)
+    assert f"1 of {len(FAULTS)}" in result.stdout
+    assert ("warning: " in result.stderr) == (least is None)
 
 
 def test_the_first_round_is_an_answer_and_the_rest_can_be_left(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
@@ -98,4 +114,4 @@ def test_the_first_round_is_an_answer_and_the_rest_can_be_left(monkeypatch: pyte
     kept = receipt.load((tmp_path / "receipt.json").read_text(), "receipt.json")
     assert (kept.verdict, kept.tried, kept.lacks(receipt.FIRST_ROUND)) == ("passed", receipt.FIRST_ROUND, "")
     assert kept.lacks() == "not everything was tried (interrupted: what was tried until then counts)"
-    assert "(each kind of fault at each step)" in receipt.words(kept)
+    assert "first round" in receipt.words(kept)

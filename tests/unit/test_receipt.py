@@ -74,7 +74,7 @@ def test_a_report_is_written_replaced_and_fits_its_plan(tmp_path: Path) -> None:
     assert (loaded.verdict, loaded.partial, loaded.fields["runs"]) == ("passed", "--runs 2", 2)
     assert loaded.faults == ("crash",)
     assert "passed: 2 of " in receipt.words(loaded)
-    assert "not tried: " in receipt.words(loaded)
+    assert f"1 of {len(FAULTS)} fault types" in receipt.words(loaded)
     assert 0 < loaded.fields["coverage"]["cellsTried"] <= 2 < loaded.fields["coverage"]["cells"]
     assert f"missing: {len(FAULTS) - 1} of {len(FAULTS)} fault types were not selected" in result.stdout
 
