@@ -12,6 +12,7 @@ from dataclasses import replace
 
 from harness.cluster import health
 from harness.cluster.addresses import host_of, split_list
+from harness.cluster.file_problem import FileProblem, FileState
 from harness.cluster.run_record import RunRecord
 from harness.cluster.view import CENTRAL, DATABASES, ClusterView, Database, DatabaseCopy, Node, NodeFiles
 from harness.util.shell import word
@@ -80,6 +81,7 @@ def with_backups(view: ClusterView, runs: Sequence[RunRecord]) -> ClusterView:
 def _on(view: ClusterView, node: Node, files: NodeFiles | None) -> list[DatabaseCopy]:
     """The copies on ``node``. For a file that nobody has read, its server's status is used, or else the file's name."""
     names, found = (files.names, list(files.copies)) if files is not None else (None, [])
+    unread = {problem.name for problem in (files.problems if files else ()) if problem.state is FileState.UNREAD}
     for database in DATABASES:
         read = {copy.name for copy in found if copy.database is database}
         status = dict(view.statuses(database)).get(node.name)
@@ -92,9 +94,28 @@ def _on(view: ClusterView, node: Node, files: NodeFiles | None) -> list[Database
             read.add(database.file)
         for name in (name for name in names or () if name not in read):
             if name.startswith(database.file) and _KEPT.fullmatch(name.removeprefix(database.file)):
-                match = _CLUSTER.match(name.partition(LAST_COPY)[2])
+                # The name of an unread file must not prove that a recovery has replaced another copy.
+                match = None if name in unread else _CLUSTER.match(name.partition(LAST_COPY)[2])
                 found.append(DatabaseCopy(database, name, match[1] if match else "", "", 0, 0, 0, ()))
     return [replace(copy, node=node.name) for copy in found]
+
+
+def unread_files(
+    view: ClusterView, files: NodeFiles | None, databases: Iterable[Database] = DATABASES
+) -> tuple[FileProblem, ...]:
+    """Return the failed reads that leave a node's data for ``databases`` unknown.
+
+    A renamed file counts only if it may be needed: the database has no leader, and the node has no file in use.
+    """
+    if files is None:
+        return ()
+    failed = [problem for problem in files.problems if problem.state is FileState.UNREAD]
+    found: list[FileProblem] = []
+    for database in databases:
+        found += [problem for problem in failed if problem.name in ("", database.file)]
+        if view.leader(database) is None and database.file not in (files.names or ()):
+            found += [problem for problem in failed if database.file in problem.name]
+    return tuple(dict.fromkeys(found))
 
 
 def is_foreign(view: ClusterView, copy: DatabaseCopy) -> bool:

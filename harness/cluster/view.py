@@ -12,6 +12,7 @@ from enum import Enum
 from typing import Any, NamedTuple
 
 from harness.cluster.addresses import host_of, split_list
+from harness.cluster.file_problem import FileProblem, FileState
 
 CENTRAL = "ovn-central"
 """The Deployment of the databases, its container, and the value of its pods' label app."""
@@ -352,12 +353,21 @@ class DatabaseCopy:
 
 @dataclass(frozen=True, slots=True)
 class NodeFiles:
-    """The files in the database directory of a node, sorted by name; None if nobody could look. ``copies`` are what is
-    in them, but for the files of servers that answer and have a leader."""
+    """The database directory of a node. ``names`` are sorted, and None if the directory was not listed.
+
+    ``copies`` describe the files' content, except for servers that answer and have a leader. ``problems`` are the files
+    that were not read completely, so a missing copy does not imply an empty disk.
+    """
 
     node: str
     names: tuple[str, ...] | None
     copies: tuple[DatabaseCopy, ...] = ()
+    problems: tuple[FileProblem, ...] = ()
+
+    def is_known(self, database: Database) -> bool:
+        """Check that the directory was listed and that the file of ``database`` is absent, read or damaged."""
+        states = {problem.state for problem in self.problems if problem.name == database.file}
+        return self.names is not None and states <= {FileState.DAMAGED}
 
     @property
     def databases(self) -> tuple[str, ...]:

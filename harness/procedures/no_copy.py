@@ -25,7 +25,7 @@ def no_copy(
     if kept := _put_back(view, look):
         return BadInput(left, todo=kept)
     here = [node for node in places(view) if node.ready]
-    unseen = [node for node in here if _names(look, node) is None]
+    unseen = [node for node in here if not _is_known(look, node, missing)]
     if waiting := [node.name for node in unseen if not {node.name, node.address}.intersection(gone)]:
         return not_seen(view, missing, waiting, typed)
     if unseen:
@@ -72,6 +72,11 @@ def _names(look: Look, node: Node) -> tuple[str, ...] | None:
     """What is in the node's directory; None if nobody could look."""
     files = look(node.name)
     return files.names if files is not None else None
+
+
+def _is_known(look: Look, node: Node, databases: Sequence[Database]) -> bool:
+    files = look(node.name)
+    return files is not None and all(files.is_known(database) for database in databases)
 
 
 def not_seen(view: ClusterView, missing: Sequence[Database], nodes: Sequence[str], typed: str) -> BadInput:

@@ -10,8 +10,9 @@ from harness.cluster import CENTRAL, DATABASES, ClusterView, health, placement
 from harness.cluster.preflight import REFUSED, WARN, Check
 from harness.diagnosis.base import Files
 from harness.diagnosis.conditions import between, nb_leader, tls
+from harness.diagnosis.unread_files import check_readable
 from harness.procedures.plan import Plan, StepForecast, Target
-from harness.steps import Label, Unlabel
+from harness.steps import ClearFiles, Label, Unlabel
 from harness.util.shell import word
 
 MENDED, NO_ORDER = "MENDED", "NO-ORDER"
@@ -43,6 +44,10 @@ def judged(
         checks.append(Check(MENDED, WARN, f"the plan puts {names} right, too", why, todo, hosts=tuple(sorted(mended))))
     if plan.new is not None:  # a server is to join
         checks += tls.tls_switched.found(view)
+        if (node := view.node(plan.new.node)) and any(
+            isinstance(s, ClearFiles) and s.node == node.name for s in plan.steps
+        ):
+            checks += check_readable(view, files or {}, node)
     checks += [] if forgotten else label_of_others(view, plan)
     checks += between.not_understood.found(view)
     checks += [replace(check, verdict=WARN) for check in nb_leader.nb_leader_not_listed.found(view)]

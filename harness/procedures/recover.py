@@ -25,13 +25,16 @@ from harness.cluster.database_copy import (
     keeping,
     look_around,
     places,
+    unread_files,
     was_replaced,
 )
+from harness.cluster.file_problem import FileState
 from harness.cluster.health import majority
 from harness.cluster.preflight import INTEGRITY_CHECK_RELEASES, OK, REFUSED, WARN, Check
 from harness.diagnosis.base import Files
 from harness.diagnosis.conditions import tls
 from harness.diagnosis.servers import ago
+from harness.diagnosis.unread_files import check_readable
 from harness.errors import BadInput, NothingToDo
 from harness.procedures import lookup
 from harness.procedures.guarded import restartable_pods, tell_clients
@@ -86,15 +89,16 @@ def recover(view: ClusterView, gone: tuple[str, ...], copy: str, look: Look) -> 
         raise NothingToDo(f"{alone} has a leader: its majority is not lost", todo="ovnswap status")
     if file and not alone and (plan := _from_file(view, whole, copies, asked)):
         return plan
-    foreign = [one for one in copies if one.node == copy and not one.is_kept and is_foreign(view, one)]
-    if foreign and all(view.leader(database) is not None for database in DATABASES):
-        raise _foreign_copy(foreign[0])
+    _reject_foreign_copy(view, [one for one in copies if one.node == copy])
     further = {database: held for database in DATABASES if not alone and (held := ahead(view, database, copies))}
     if further and not (copy and any(one.node == copy for one in copies)):  # a slip in the name gives nothing up
         raise _which_counts(view, further)
+    further = _with_unread(view, further, files, gone, copy)
     named, read = view.node(copy), {one.database for one in copies if one.node == copy}
     unread = [db for db in DATABASES if db not in read and named and named.address not in health.member_hosts(view, db)]
-    if unread and not further and named and named.ready and (copy not in files or files[copy].names is None):
+    if copy in files and (refusal := _refuse_unread(view, {copy: files[copy]}, unread, gone, asked)):
+        return refusal
+    if unread and not further and named and named.ready and _is_uninspected(files, copy):
         raise not_seen(view, unread, [copy], asked)
     led = [
         database
@@ -106,23 +110,20 @@ def recover(view: ClusterView, gone: tuple[str, ...], copy: str, look: Look) -> 
             return refused
     if len(led) == len(DATABASES):
         return _finish(view, gone, further, copy, files, asked)
-    unknown = [name for name in gone if not is_ip(name) and view.node(name) is None]
-    if unknown:
-        known = ", ".join(node.name for node in places(view))
-        raise BadInput(
-            f"--gone {unknown[0]}: there is no such node",
-            todo=f"choose from {known}, or give the address if its Node object was deleted",
-        )
+    _validate_gone(view, gone)
     losses = {database: _loss(view, database, copies, copy) for database in DATABASES if database not in led}
     missing = [database for database, loss in losses.items() if loss is None]
-    if missing:
+    unreadable = _refuse_unread(view, files, list(losses), gone, asked)
+    if missing and not unreadable:
         raise no_copy(view, missing, gone, files.get, asked)
     found = [loss for loss in losses.values() if loss is not None]
     lost = [loss for loss in found if loss.is_lost]
     # A recovery that was cut off has made its new clusters, and the other nodes of NODE_IPS have yet to join.
     is_founded = _is_stopped(view) and all(len(loss.best.members) == 1 < len(view.node_ips) for loss in found)
-    if not lost and not is_founded:
+    if not (missing or lost or is_founded):
         return _started_again(view, found, copies)
+    if unreadable:
+        return unreadable
     if any(view.name_at(dict(loss.best.members).get(loss.best.server_id, "")) != loss.best.node for loss in lost):
         found = lost = [replace(loss, is_lost=True) for loss in found]  # none of that node's servers can run again
     if _is_stopped(view):  # what was stopped is started again, whether it is lost or not
@@ -130,19 +131,92 @@ def recover(view: ClusterView, gone: tuple[str, ...], copy: str, look: Look) -> 
     if alone and any(loss.is_lost and loss.database is not alone for loss in lost):
         raise BadInput(f"{file} is a copy of {alone}, and the other database is lost, too", todo="ovnswap status")
     unread = [loss.database for loss in lost if copy and loss.on(copy) is None]
-    if unread and named and named.ready and (copy not in files or files[copy].names is None):
+    if unread and named and named.ready and _is_uninspected(files, copy):
         raise not_seen(view, unread, [copy], asked)
     chosen = _chosen(view, lost, copy, asked)
     away = _away(view, [loss for loss in lost if loss.is_lost], gone, files)
     plan = _plan(view, lost, chosen, tuple(gone), away, asked, copies, [db for db in further if db in led])
+    plan = replace(
+        plan,
+        steps=tuple(_accept_unread(view, step, files, gone) for step in plan.steps),
+        checks=(*plan.checks, *_damage_warnings(files, (loss.database for loss in lost))),
+    )
     only = Check("LAST-COPY", WARN, f"{alone} gets the rows of {whole}", "no other copy is given up", evidence=(whole,))
     return replace(plan, checks=(only, *plan.checks)) if alone else plan
 
 
-def _foreign_copy(copy: DatabaseCopy) -> BadInput:
-    """Return the error for a request to replace running databases with files from another Kubernetes cluster."""
+def _validate_gone(view: ClusterView, gone: tuple[str, ...]) -> None:
+    """Raise :class:`BadInput` if an entry of ``gone`` is neither a node nor an address."""
+    if unknown := [name for name in gone if not is_ip(name) and view.node(name) is None]:
+        known = ", ".join(node.name for node in places(view))
+        raise BadInput(
+            f"--gone {unknown[0]}: there is no such node",
+            todo=f"choose from {known}, or give the address if its Node object was deleted",
+        )
+
+
+def _is_uninspected(files: Files, node: str) -> bool:
+    """Check whether the files on ``node`` are unknown because no attempt was made to read them."""
+    found = files.get(node)
+    if found is None or (found.names is None and not found.problems):
+        return True
+    names = {"", *(database.file for database in DATABASES)}
+    return any(problem.state is FileState.DEFERRED and problem.name in names for problem in found.problems)
+
+
+def _is_gone(node: Node, gone: tuple[str, ...]) -> bool:
+    return node.name in gone or node.address in gone
+
+
+def _refuse_unread(
+    view: ClusterView, files: Files, databases: list[Database], gone: tuple[str, ...], asked: str
+) -> Plan | None:
+    """Return a refused plan if a file that may hold the best copy is unread and ``gone`` does not name its node."""
+    nodes = [node for node in view.nodes if not _is_gone(node, gone)]
+    refusals = [(node, check) for node in nodes for check in check_readable(view, files, node, databases, asked)]
+    if not refusals:
+        return None
+    checks = tuple(check for _, check in refusals)
+    return Plan("guarded", "recover", None, lookup.target(refusals[0][0]), (), "", (), checks)
+
+
+def _with_unread(view: ClusterView, further: Further, files: Files, gone: tuple[str, ...], copy: str) -> Further:
+    """Add the unread files that the operator gives up with ``--gone`` in favor of the running cluster on ``copy``."""
+    result = dict(further)
+    for database in DATABASES:
+        if view.leader(database) is None or copy not in dict(view.statuses(database)):
+            continue
+        for node in view.nodes:
+            if node.name != copy and _is_gone(node, gone) and unread_files(view, files.get(node.name), (database,)):
+                unknown = DatabaseCopy(database, database.file, "", "", 0, 0, 0, (), node=node.name)
+                result[database] = (*result.get(database, ()), unknown)
+    return result
+
+
+def _accept_unread(view: ClusterView, step: Step, files: Files, gone: tuple[str, ...]) -> Step:
+    """Let ``step`` set an unread file aside if the operator has named its node with ``--gone``."""
+    if not isinstance(step, steps.SetAside) or {step.node, step.address}.isdisjoint(gone):
+        return step
+    return replace(step, given_up=True) if unread_files(view, files.get(step.node), (step.database,)) else step
+
+
+def _damage_warnings(files: Files, databases: Iterable[Database]) -> Iterator[Check]:
+    """Warn about each damaged file, because the recovery ignores the records after the damage."""
+    names = {database.file for database in databases}
+    for node, found in files.items():
+        for problem in found.problems:
+            if problem.state is FileState.DAMAGED and problem.name in names:
+                why = "only the records before the damage were compared with the other copies"
+                yield Check("damaged-file", WARN, f"a database file on {node} is damaged: {problem}", why)
+
+
+def _reject_foreign_copy(view: ClusterView, chosen: list[DatabaseCopy]) -> None:
+    """Raise :class:`BadInput` if files from another Kubernetes cluster are chosen to replace running databases."""
+    copy = next((copy for copy in chosen if not copy.is_kept and is_foreign(view, copy)), None)
+    if copy is None or any(view.leader(database) is None for database in DATABASES):
+        return
     hosts = ", ".join(host for _, host in copy.members)
-    return BadInput(
+    raise BadInput(
         f"the database files on {copy.node} belong to another Kubernetes cluster",
         why=f"none of their members is known here: {hosts}",
         todo=f"keep the running databases; ovnswap plan add {word(copy.node)} sets these files aside. If you do need "
@@ -323,7 +397,7 @@ def _is_new(view: ClusterView, database: Database, sid: str, host: str, files: F
     told = [status.server_id[:4] for _, status in view.statuses(database) if host_of(status.address) == host]
     node = view.node_at(host)
     held = files.get(node.name) if node is not None and node.ready else None
-    if told or held is None or held.names is None:
+    if told or held is None or not held.is_known(database):
         return bool(told) and sid not in told
     return all((copy.database, copy.server_id) != (database, sid) for copy in held.copies if not copy.is_kept)
 
@@ -580,7 +654,10 @@ def _finish(view: ClusterView, gone: tuple[str, ...], further: Further, copy: st
     if first is None or len(nodes) < len(waiting) or is_halfway or not (typed or outdated):
         running = {host for database in DATABASES for host in health.running_hosts(view, database)}
         silent = [node.name for node in places(view) if copy and node.ready and node.address not in running]
-        if unseen := [name for name in silent if name not in files or files[name].names is None]:
+        silent_files = {name: files[name] for name in silent if name in files}
+        if refusal := _refuse_unread(view, silent_files, list(DATABASES), gone, asked):
+            return refusal
+        if unseen := [name for name in silent if _is_uninspected(files, name)]:
             raise not_seen(view, (), unseen, asked)  # what --copy is to give up may be in these files
         raise NothingToDo("nb and sb have a leader each: no majority is lost", todo="ovnswap status")
     typed += [steps.ResetAgents(), *tell_clients(view, after)]

@@ -20,6 +20,7 @@ from harness.diagnosis import plan_checks
 from harness.diagnosis.base import Files
 from harness.diagnosis.conditions import outside, tls
 from harness.diagnosis.servers import pods_are_listed
+from harness.diagnosis.unread_files import check_readable
 from harness.errors import BadInput, NothingToDo
 from harness.procedures import lookup
 from harness.procedures.plan import Plan
@@ -110,6 +111,7 @@ def repair(
     plan = Plan("guarded", "repair", None, lookup.target(node), steps, _order(node, found), notes)
     checks += [check for check in _checks(view, node, found, files, down) if not _is_stall(check, stalled)]
     checks += _reachable(view, node, plan)
+    checks += check_readable(view, files, node, found.anew)
     if not stalled and all(check.verdict != REFUSED for check in checks):
         checks += lost_majority(plan.forecast(view))
     return replace(plan, checks=tuple(checks))
@@ -243,7 +245,7 @@ def _order(node: Node, found: Ills) -> str:
 
 def _unread(view: ClusterView, node: Node, found: Ills, files: Files) -> list[Database]:
     """The databases that do not list ``node``, and of which nobody knows how far its copy goes."""
-    if node.name in files and files[node.name].names is not None:
+    if node.name in files and all(files[node.name].is_known(database) for database in found.anew):
         return []
     return [
         db

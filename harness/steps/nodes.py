@@ -8,6 +8,7 @@ from typing import ClassVar
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Fact, NodeFiles, health, managers
 from harness.cluster.addresses import join_list, split_list
+from harness.cluster.file_problem import FileState
 from harness.cluster.placement import is_reserved
 from harness.errors import StepFailed
 from harness.executor import Executor, Reply, WaitTimeout
@@ -63,7 +64,8 @@ class ClearFiles(Step):
         return (f"{look}  # then, on {clean(self.node)}, type the line that this prints",)
 
     def idle(self, view: ClusterView, files: Callable[[str], NodeFiles]) -> bool:
-        return not files(self.node).databases
+        found = files(self.node)
+        return not found.databases and all(problem.state is not FileState.UNREAD for problem in found.problems)
 
     def blocked(self, view: ClusterView) -> Problem | None:
         if still := member_in(view, self.address):

@@ -15,7 +15,7 @@ from typing import ClassVar
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Fact, NodeFiles, health
 from harness.cluster.addresses import host_of, split_list
-from harness.cluster.database_copy import kept_back
+from harness.cluster.database_copy import kept_back, unread_files
 from harness.cluster.forecast import Forecast, Impact
 from harness.cluster.health import majority
 from harness.cluster.view import MemberStatus, ServerEntry
@@ -93,8 +93,16 @@ def keeps_majority(view: ClusterView, database: Database, gone: Iterable[ServerE
 
 
 def refuse_last_copy(executor: Executor, view: ClusterView, node: str, databases: tuple[Database, ...]) -> None:
-    """Raises :class:`StepFailed` if ``node`` has rows that the leader's cluster lacks."""
-    files = cache(executor.files)  # a file may only be newer than the view: so the leader is asked again
+    """Raise :class:`StepFailed` if ``node`` has rows that the leader's cluster lacks, or files that cannot be read."""
+    files = cache(executor.files)  # A file may be newer than the view, so the leader is queried again below.
+    unread = unread_files(view, files(node), databases)
+    if any(problem.name in ("", *(database.file for database in databases)) for problem in unread):
+        rename = lines.set_aside(word(view.directory), *databases)
+        raise StepFailed(
+            f"failed to read the database files on {node}: {'; '.join(map(str, unread))}",
+            why="their content is unknown, so they were left in place",
+            todo=f"fix this error, then rerun the command; to give up their data, first run on {node}: {rename}",
+        )
     if kept_back(view, files, node, databases) and (seen := kept_back(executor.view(), files, node, databases)):
         todo = "run ovnswap status, which shows how to keep the running data and how to recover from this copy"
         raise StepFailed(seen, why="they may be the last copy of the data", todo=todo)

@@ -21,6 +21,7 @@ from harness.cluster import (
     ServerEntry,
 )
 from harness.cluster.addresses import raft_address
+from harness.cluster.file_problem import FileProblem, FileState
 from harness.cluster.statements import ANEW
 
 A, B, C, D, E = names_of(5)
@@ -301,6 +302,12 @@ def remarked(*outdated: str) -> Situation:
     return replace(healthy(3).view(), remarks=(Remark("now.txt, line 80", "kubectl ko nb kick d64b", outdated),)), {}
 
 
+def unreadable(state: FileState) -> Situation:
+    """The directory of the spare node was not listed."""
+    view, files = left(())
+    return view, {node: NodeFiles(node, None, problems=(FileProblem("", state, "exit code 137"),)) for node in files}
+
+
 BITES: dict[str, Callable[[], Situation]] = {
     "LAST-COPY": lambda: cut_off(650),
     "changed-since": lambda: remarked("nb", "the pods"),
@@ -349,6 +356,7 @@ BITES: dict[str, Callable[[], Situation]] = {
     "not-understood": remarked,
     "storage-not-asked": lambda: (storage_untold(healthy(3)), {}),
     "DRIFT": lambda: seen(healthy(3).set_env("ovs-ovn", "OVN_DB_IPS", "172.18.0.3")),
+    "unread-file": lambda: unreadable(FileState.UNREAD),
     "FILES": lambda: left(("ovnnb_db.hdr",)),
     "VERSION": lambda: release(kube_ovn="v1.16.1"),
     "ovs-release": lambda: release("3.1.4"),
@@ -420,6 +428,7 @@ LOOK_ALIKES: dict[str, tuple[Callable[[], Situation], str]] = {
     "not-understood": (lambda: remarked("nb"), "changed-since"),
     "storage-not-asked": (lambda: (storage_untold(all_sound(healthy(3))), {}), ""),
     "DRIFT": (lambda: seen(healthy(3).set_env("ovs-ovn", "OVN_DB_IPS", "172.18.0.5, 172.18.0.4,172.18.0.3")), ""),
+    "unread-file": (lambda: unreadable(FileState.DEFERRED), ""),
     "FILES": (lambda: left(("ovnnb_local_config.db",)), ""),
     "VERSION": (lambda: release(kube_ovn=""), ""),
     "ovs-release": (lambda: release("3.1"), ""),

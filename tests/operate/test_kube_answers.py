@@ -459,7 +459,11 @@ def test_where_no_server_or_no_kubelet_runs_the_answer_says_so(lab, real):
 
 def test_files_that_are_no_databases_are_not_read_and_a_named_one_always_is(scripted, commands):
     def read(name):
-        commands.answers, commands.sent = [printed(f"{NB.file}\n{NB.file}.aside-1\n{NB.header}\n"), printed("")], []
+        listing = printed(f"{NB.file}\n{NB.file}.aside-1\n{NB.header}\n")
+        commands.answers, commands.sent = (
+            [listing, printed(f"== {NB.file}\nexit 0\n== {NB.file}.aside-1\nexit 0\n")],
+            [],
+        )
         scripted.files(name)
         return [command[5:] for _, command, _ in commands.sent[1:]]
 

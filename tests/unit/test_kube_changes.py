@@ -204,17 +204,17 @@ def test_a_chassis_is_removed_by_a_pod_that_works(server: ApiServer, executor: K
     assert asked == [POD.replace("-1", "-3")]
 
 
-def test_copies_that_are_not_read_to_the_end_are_no_empty_disk(server: ApiServer, executor: KubernetesExecutor) -> None:
-    code = 0
-
+@pytest.mark.parametrize("code", [0, 137])
+def test_file_without_exit_status_is_unknown(server: ApiServer, executor: KubernetesExecutor, code: int) -> None:
     def command(socket: Socket, words: list[str]) -> None:
-        socket.send(1, b"ovnnb_db.db\novnsb_db.db\n" if words[2] == node_directory.LIST else b"== ovnnb_db.db c1d2\n")
+        socket.send(1, b"ovnnb_db.db\n" if words[2] == node_directory.LIST else b"== ovnnb_db.db\n")
         socket.end(0 if words[2] == node_directory.LIST else code)
 
     server.exec = command
-    assert executor.files("n1").names == ("ovnnb_db.db", "ovnsb_db.db")
-    code = 137
-    assert executor.files("n1").names is None
+    server.answers["POST", POD.rpartition("/")[0]] = status(403, "forbidden")
+    files = executor.files("n1")
+    assert files.names == ("ovnnb_db.db",)
+    assert not files.is_known(Database.NB)
 
 
 def test_a_new_cluster_of_a_big_database_has_a_limit_of_its_own(

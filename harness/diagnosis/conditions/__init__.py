@@ -27,5 +27,5 @@ CATALOGUE: tuple[Condition, ...] = (
     *(outside.starts_anew, of_plans.silent_member, nodes.not_in_node_ips),
     *(majority.no_connection, majority.no_northd, of_plans.HALFWAY, nodes.label, nodes.closed_node),
     *(of_plans.PODS, of_plans.rollout, between.partly_told, between.not_understood, of_plans.DRIFT),
-    *(storage.storage_not_asked, storage.stale_files, of_plans.release, installation.ovs_release),
+    *(storage.storage_not_asked, storage.unread_file, storage.stale_files, of_plans.release, installation.ovs_release),
 )

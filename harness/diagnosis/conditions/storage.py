@@ -12,6 +12,7 @@ from harness.cluster.preflight import Check
 from harness.diagnosis import kubectl
 from harness.diagnosis.base import Files, Seen, condition
 from harness.diagnosis.servers import GONE_MS, configured, host_told_by, unheard
+from harness.diagnosis.unread_files import UNREAD_FILE, check_readable
 from harness.steps import ScaleMonitor, lines
 from harness.steps.clients import may_run
 from harness.util.shell import Expression
@@ -155,6 +156,14 @@ def storage_not_asked(view: ClusterView, files: Files) -> Iterator[Check]:
         ),
         databases=tuple(database.value for database in asked),
     )
+
+
+@condition(UNREAD_FILE, forbids=False)
+def unread_file(view: ClusterView, files: Files) -> Iterator[Check]:
+    """Warn about each node whose database files could not be read. Plans that would give them up are refused."""
+    for node in view.nodes:
+        for check in check_readable(view, files, node):
+            yield replace(check, verdict="", todo="fix this error; until then, keep these files")
 
 
 @condition("FILES", forbids=False, general=True)

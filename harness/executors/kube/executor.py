@@ -225,12 +225,10 @@ class KubernetesExecutor(ClusterExecutor):
         if not self._node(node).ready:
             return NodeFiles(node, None)
         pods = list(self._pods(fields=f"spec.nodeName={node}"))
-        names = self._directories.names(node, pods)
-        # where both servers have a leader, they tell the rest
-        wanted = [name for name in names or () if ".db" in name]
-        wanted = [name for name in wanted if node not in self._led or LAST_COPY in name or name == named]
-        copies = self._directories.copies(node, pods, wanted) if wanted else ()
-        return NodeFiles(node, names, copies) if copies is not None else NodeFiles(node, None)
+        # Servers that have a leader report the state of their own files.
+        return self._directories.inspect(
+            node, pods, lambda name: node not in self._led or LAST_COPY in name or name == named
+        )
 
     def rows(self, _database: Database, _node: str) -> frozenset[str] | None:
         """None: no client writes marker rows into a cluster of a user."""

@@ -9,8 +9,9 @@ from __future__ import annotations
 import time
 from collections.abc import Callable, Sequence
 
-from harness.cluster import CENTRAL, DATABASES, Database, DatabaseCopy
-from harness.cluster.database_copy import LAST_COPY, read_log
+from harness.cluster import CENTRAL, Database, DatabaseCopy, NodeFiles
+from harness.cluster.database_copy import LAST_COPY
+from harness.cluster.file_problem import FileProblem, FileState
 from harness.cluster.kube_objects import running
 from harness.errors import Inconclusive, StepFailed
 from harness.executor import Reply
@@ -18,6 +19,7 @@ from harness.executors.door import Object
 from harness.executors.kube import pod_exec
 from harness.executors.kube.api import FIELD_MANAGER, PAUSE, Api, Failure
 from harness.executors.kube.discovery import Installation
+from harness.executors.kube.file_reader import COPIES, Reading, database_of, parse_readings
 from harness.executors.kube.pod_exec import ExecResult, Place, Verdict
 
 STARTS_WITHIN = 90.0
@@ -30,8 +32,13 @@ LIVES = 1700
 """Seconds after which a pod of this module ends by itself, in case nobody deletes it: more than its start and the
 longest command take."""
 
-LIST = """if [ -d "$1" ]; then ls -1A "$1"; fi
-cd "${1%/*}" && ls -1d "${1##*/}".removed-*/ovn?b_db.db 2>/dev/null || true
+DATA_PLANE_APPS = ("ovs", "ovs-dpdk")
+"""The ``app`` labels of the pods in which ovsdb-tool never runs. An OOM kill there interrupts the node's traffic, and a
+privileged container may not see its own memory limit."""
+
+LIST = """if [ -d "$1" ]; then ls -1A "$1" || exit; fi
+cd "${1%/*}/" || exit
+for file in "${1##*/}".removed-*/ovn?b_db.db; do [ ! -e "$file" ] || echo "$file"; done
 """
 """The names of removed files have a directory, which earlier releases made beside the one that they emptied."""
 SET_ASIDE = """set -e
@@ -66,7 +73,8 @@ local=$(ovsdb-tool db-local-address "$old")
 if ! said=$(ovsdb-tool cluster-to-standalone "$file.standalone" "$old" 2>&1); then
   case $said in *"(End of file)"* | *": parse error at offset "*) ;; *) echo "$said" >&2; exit 1 ;; esac
   rm -f "$file.standalone"
-  head -c "$(grep -abo '^OVSDB CLUSTER ' "$old" | tail -n 1 | cut -d : -f 1)" "$old" >"$file.whole"
+  offsets=$(grep -abo '^OVSDB CLUSTER ' "$old")
+  head -c "$(echo "$offsets" | tail -n 1 | cut -d : -f 1)" "$old" >"$file.whole"
   ovsdb-tool cluster-to-standalone "$file.standalone" "$file.whole"
 fi
 ovsdb-tool create-cluster "$file.new" "$file.standalone" "${local%%:*}:[$7]:${local##*:}"
@@ -83,17 +91,6 @@ mv -f "$file.new" "$file"
 sync -f . 2>/dev/null || sync
 echo "$file$kept$stamp"
 """
-COPIES = """cd "$1" || exit
-shift
-for name in "$@"; do
-  file=$name
-  case $name in */*) file=../$name ;; esac
-  cid=$(ovsdb-tool db-cid "$file" 2>/dev/null) || continue
-  echo "== $name $cid"
-  ovsdb-tool show-log "$file" 2>/dev/null |
-    grep -E '^ (server_id|prev_|term|index|servers|commit_index|[0-9]{4}-)' || true
-done
-"""
 
 
 class Directories:
@@ -106,9 +103,24 @@ class Directories:
         self._may_create = may_create
 
     def names(self, node: str, pods: list[Object]) -> tuple[str, ...] | None:
-        """File names, sorted; None if no pod can look. ``pods`` are the pods of Kube-OVN's namespace."""
-        text = self._read(node, pods, LIST, COMMAND_TIMEOUT)
-        return tuple(sorted(text.splitlines())) if text is not None else None
+        """Return the sorted file names, or None if listing failed. ``pods`` are the pods of Kube-OVN's namespace."""
+        return self.inspect(node, pods, lambda _name: False).names
+
+    def inspect(self, node: str, pods: list[Object], should_read: Callable[[str], bool]) -> NodeFiles:
+        """List the directory and read the database files that ``should_read`` selects by name.
+
+        Every failure is returned as a problem, so an unreadable file or directory never looks like an empty one.
+        """
+        failed = FileState.UNREAD if self._may_create else FileState.DEFERRED
+        result = self._in_existing_pod(node, pods, LIST, (), COMMAND_TIMEOUT)
+        if not result.ok and self._may_create:
+            result = self._read_in_new_pod(node, LIST, (), COMMAND_TIMEOUT)
+        if not result.ok:
+            return NodeFiles(node, None, problems=(FileProblem("", failed, result.text),))
+        names = tuple(sorted(result.printed.splitlines()))
+        readings = self._read_files(node, pods, [name for name in names if database_of(name) and should_read(name)])
+        copies = tuple(reading for reading in readings if isinstance(reading, DatabaseCopy))
+        return NodeFiles(node, names, copies, tuple(item for item in readings if isinstance(item, FileProblem)))
 
     def set_aside(self, node: str, names: tuple[str, ...]) -> Reply:
         """Rename single files in the directory; the reply's text is their new names.
@@ -149,32 +161,42 @@ class Directories:
         return result
 
     def copies(self, node: str, pods: list[Object], names: Sequence[str]) -> tuple[DatabaseCopy, ...] | None:
-        """What is in these files of a node, as far as they are databases; None if they could not be read to the end.
-        ``pods`` as above."""
-        if (text := self._read(node, pods, COPIES, DATABASE_TIMEOUT, *names)) is None:
+        """Return the copies in the files ``names``, or None if any of them is unread."""
+        readings = self._read_files(node, pods, names)
+        if any(isinstance(item, FileProblem) and item.state is not FileState.DAMAGED for item in readings):
             return None
-        found = []
-        for part in text.split("== ")[1:]:
-            head, _, log = part.partition("\n")
-            name, _, cluster = head.partition(" ")
-            database = next(one for one in DATABASES if one.file in name)
-            found.append(read_log(database, name, cluster.strip(), log))
-        return tuple(copy for copy in found if copy is not None)
+        return tuple(item for item in readings if isinstance(item, DatabaseCopy))
 
-    def _read(self, node: str, pods: list[Object], script: str, timeout: float, *arguments: str) -> str | None:
-        """All that ``script`` prints about the directory; None if no pod can look, or not to the end."""
-        if mounted := self._mounted(node, pods):
-            place, path = mounted
-            result = pod_exec.run(self._api, place, ["sh", "-c", script, "sh", path, *arguments], timeout)
-            if result.ok:
-                return result.printed
-        if not self._may_create:
-            return None
+    def _read_files(self, node: str, pods: list[Object], names: Sequence[str]) -> list[Reading]:
+        """Read the files in a running pod, and retry those that failed in a helper pod, which has more memory."""
+        if not names:
+            return []
+        pods = [pod for pod in pods if (pod["metadata"].get("labels") or {}).get("app") not in DATA_PLANE_APPS]
+        result = self._in_existing_pod(node, pods, COPIES, names, DATABASE_TIMEOUT)
+        readings = parse_readings(names, result, FileState.DEFERRED)
+        retry = [
+            name
+            for name, items in readings.items()
+            if any(isinstance(item, FileProblem) and item.state is not FileState.DAMAGED for item in items)
+        ]
+        if retry and self._may_create:
+            result = self._read_in_new_pod(node, COPIES, retry, DATABASE_TIMEOUT)
+            readings |= parse_readings(retry, result, FileState.UNREAD)
+        return [item for items in readings.values() for item in items]
+
+    def _in_existing_pod(
+        self, node: str, pods: list[Object], script: str, arguments: Sequence[str], timeout: float
+    ) -> ExecResult:
+        if (mounted := self._mounted(node, pods)) is None:
+            return ExecResult(Verdict.NOT_STARTED, None, b"", b"", "no suitable pod mounts the directory")
+        place, path = mounted
+        return pod_exec.run(self._api, place, ["sh", "-c", script, "sh", path, *arguments], timeout)
+
+    def _read_in_new_pod(self, node: str, script: str, arguments: Sequence[str], timeout: float) -> ExecResult:
         try:
-            result = self._in_new_pod(node, script, arguments, timeout)
-        except StepFailed:
-            return None
-        return result.printed if result.ok else None
+            return self._in_new_pod(node, script, arguments, timeout)
+        except StepFailed as error:
+            return ExecResult(Verdict.NOT_STARTED, None, b"", b"", error.seen)
 
     # -- where it is mounted --------------------------------------------------------------------------------------
 

@@ -1,0 +1,30 @@
+"""Shell fragments that keep a command within the free memory of its container.
+
+ovsdb-tool parses a whole snapshot in memory. For a 50 MiB file, ``db-cid`` and ``show-log`` need 335 MiB and
+``cluster-to-standalone`` needs 386 MiB (OVS 3.1.0). If that exceeds the container's limit, the kernel may kill the
+servers in it. The ratio depends on the rows, so the fragments set a hard limit instead of relying on an estimate.
+"""
+
+FREE_MEMORY = """free=$(cat /proc/meminfo 2>/dev/null | awk '/^MemAvailable:/ { print $2 }')
+group=/sys/fs/cgroup
+max=$(cat $group/memory.max $group/memory/memory.limit_in_bytes 2>/dev/null)
+case $max in
+  "" | *[!0-9]*) ;;
+  *)
+    used=$(cat $group/memory.current $group/memory/memory.usage_in_bytes 2>/dev/null)
+    cache=$(cat $group/memory.stat $group/memory/memory.stat 2>/dev/null | awk '/^inactive_file/ { print $2 }')
+    own=$(((max - used + cache) / 1024))
+    [ "$own" -gt "$free" ] 2>/dev/null || free=$own
+    ;;
+esac
+"""
+"""Sets ``free`` to the KiB left in the container's cgroup (version 1 or 2) or on the node, whichever is less. Errors
+are discarded because only the files of one cgroup version exist."""
+
+LIMIT_MEMORY = """if [ -n "$free" ]; then
+  ulimit -c 0
+  ulimit -v "$((free > 4 ? free * 3 / 4 : 1))" 2>/dev/null || true
+fi
+"""
+"""Limits each later command to three quarters of ``free``, so that it fails instead of triggering the OOM killer.
+``ulimit`` fails only if a lower limit is already in force."""
