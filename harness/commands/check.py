@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from functools import cache
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -10,6 +11,7 @@ import click
 from harness.cluster import DATABASES, ClusterView
 from harness.cluster.preflight import OK, REFUSED, Check
 from harness.commands import cluster
+from harness.commands.capabilities import check_capabilities
 from harness.commands.operate import ROLES
 from harness.commands.options import FILE, files_argument, output_options, source_options, together
 from harness.commands.output import check_writable, write
@@ -19,6 +21,7 @@ from harness.commands.same_cluster import completed
 from harness.commands.snapshot import ClusterSnapshot, look, told
 from harness.commands.source import ClusterSource
 from harness.commands.verbs import PlanGroup, add_saved, add_verbs
+from harness.diagnosis.base import Files
 from harness.diagnosis.conditions import between, storage
 from harness.errors import ExitCode, OvnswapError, PlanStale, Refused
 from harness.procedures.plan import Plan
@@ -80,7 +83,9 @@ def _check(
             checks = _on_the_cluster(executor)
             view, files = looked_at(executor)
             found, uid = ClusterSnapshot(view, cluster.words(executor)), executor.installation.uid
-            made = _planned(view, asked, plan, lambda node: files.get(node) or executor.files(node), uid)
+            made = _planned(view, asked, plan, inspect := _cached_files(executor, files), uid)
+            if isinstance(made, Plan) and not made.refusals and all(one.verdict != REFUSED for one in checks):
+                checks += check_capabilities(executor, made, view, inspect)
     else:
         found, checks = look(source), []
         made = _planned(found.view, asked, plan, (found.files or {}).get)
@@ -119,6 +124,11 @@ def _check(
     if not goes:
         busy = any(one.id == "LOCK" and one.verdict == REFUSED for one in checks)
         context.exit(ExitCode.LOCKED if busy else ExitCode.REFUSED)
+
+
+def _cached_files(executor: KubernetesExecutor, known: Files) -> Look:
+    """Return a lookup that inspects each node missing from ``known`` at most once."""
+    return cache(lambda node: known.get(node) or executor.files(node))
 
 
 def _on_the_cluster(executor: KubernetesExecutor) -> list[Check]:

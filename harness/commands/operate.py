@@ -5,8 +5,8 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import closing, contextmanager
-from dataclasses import dataclass, replace
+from contextlib import ExitStack, closing, contextmanager
+from dataclasses import dataclass, field, replace
 from functools import cache
 from typing import TYPE_CHECKING, cast
 
@@ -14,10 +14,11 @@ import click
 
 from harness.cluster import CENTRAL, ClusterView, preflight
 from harness.cluster.addresses import is_ip
-from harness.cluster.database_copy import with_backups
+from harness.cluster.database_copy import Look, with_backups
 from harness.cluster.preflight import OK, REFUSED, Check
 from harness.cluster.run_record import DONE, STOPPED, RunRecord
 from harness.commands import cluster
+from harness.commands.capabilities import check_capabilities, helper_nodes, helper_pods, stops_central
 from harness.commands.control import RunControl, gently
 from harness.commands.option_values import ClusterOptions
 from harness.commands.output import say, write
@@ -60,6 +61,8 @@ class Session:
     lock: Lock
     _journal: RunJournal
     _how: Run
+    _pods: ExitStack = field(default_factory=ExitStack)
+    """Deletes the helper pods that a plan keeps running."""
 
     def carry_out(
         self,
@@ -83,7 +86,8 @@ class Session:
         if how.conditions.stall and wanted.verb == "restore":
             raise BadInput("--max-stall is measured by writes, and a restore would undo them", todo="leave it out")
         quiet = how.no_writes or wanted.verb == "restore"
-        view, made, control = self._confirmed(wanted, saved, patience, until)
+        view, made, control, nodes = self._confirmed(wanted, saved, patience, until)
+        self._pods.enter_context(helper_pods(executor, made, nodes))
         journal.control = control
         if ends is not None:
             control.ends = lambda now: until if ends(now, made) else ""
@@ -116,28 +120,32 @@ class Session:
 
     def _confirmed(
         self, wanted: Wanted, saved: Plan | None, patience: float, until: str
-    ) -> tuple[ClusterView, Plan, RunControl]:
+    ) -> tuple[ClusterView, Plan, RunControl, list[str]]:
         """The plan to which the operator has agreed. After a run was cut off, the rollout may go on and take pods away
         while the operator reads; so with ``patience`` the plan is made anew until it is still the right one."""
         while True:
-            view, made = self._planned(wanted, saved, patience)
+            view, made, files = self._planned(wanted, saved, patience)
             if self._how.rehearsal is not None:
                 require_rehearsal(made, self._how.rehearsal)
             check_release(made, view)
+            # A partially applied change should proceed as far as it can, unless it would stop ovn-central.
+            is_probed = not made.refusals and (stops_central(made) or not (patience or until))
+            probes = check_capabilities(self.executor, made, view, files) if is_probed else []
             if self._how.dry_run is not None:
-                checks = try_out(self.executor, made)
+                checks = [*made.refusals, *probes, *try_out(self.executor, made)]
                 write(checklist(checks), None)
                 wrong = any(check.verdict == preflight.REFUSED for check in checks)
                 raise click.exceptions.Exit(ExitCode.REFUSED if wrong else ExitCode.OK)
+            made = replace(made, checks=(*made.checks, *(check for check in probes if check.verdict == REFUSED)))
             control = RunControl(made, self._how.conditions, say)
             # What a run that was cut off has left apart is what its rest mends: no warning, and nothing to type.
             shown = [check for check in made.checks if not patience or check.id != "DRIFT"]
             confirm(replace(made, checks=tuple(shown)), self.executor, self._how.yes, until)
             if not patience or made.refusals or self._planned(wanted, saved, patience)[1].digest == made.digest:
-                return view, made, control
+                return view, made, control, helper_nodes(made, view, files) if is_probed and not made.refusals else []
             say("the cluster has changed meanwhile: the plan is made anew")
 
-    def _planned(self, wanted: Wanted, saved: Plan | None, patience: float) -> tuple[ClusterView, Plan]:
+    def _planned(self, wanted: Wanted, saved: Plan | None, patience: float) -> tuple[ClusterView, Plan, Look]:
         deadline, told = self.executor.now() + patience, False
         while True:
             files = cache(self.executor.files)
@@ -152,7 +160,7 @@ class Session:
             transient = (*PASSING, "MEMBER") if backoff else PASSING
             passing = made.refusals and all(check.id in transient for check in made.refusals)
             if not passing or self.executor.now() >= deadline + backoff:
-                return view, made
+                return view, made, files
             if not told:
                 say(f"waiting, for up to {patience + backoff:.0f} s: {made.refusals[0].seen}")
             told = True
@@ -166,9 +174,10 @@ def session(options: ClusterOptions, how: Run) -> Iterator[Session]:
     with (
         closing(RunJournal(path)) as journal,
         cluster.opened(options, backups=how.backups or path.parent / "backups", changes=True) as executor,
+        ExitStack() as pods,
     ):
         say(f"on: {cluster.words(executor)}")
-        yield Session(executor, prepare(executor, how.run_id("kube")), journal, how)
+        yield Session(executor, prepare(executor, how.run_id("kube")), journal, how, pods)
     say(f"journal: {path}")
 
 

@@ -28,7 +28,7 @@ def test_check_says_that_all_is_well_and_changes_nothing(operators: Operators) -
         "not rehearsed",
         " ".join(ticket.split()),
     )
-    assert re.findall(r"(?m)^ok   (\S+)", checks) == ["PERMISSIONS", "LOCK", "PLAN"]
+    assert re.findall(r"(?m)^ok   (\S+)", checks) == ["PERMISSIONS", "LOCK", "EXEC", "HELPER-POD", "PLAN"]
     assert "about " in checks
     assert operators.lab.view().workloads == before.workloads
 

@@ -85,7 +85,7 @@ class KubernetesExecutor(ClusterExecutor):
         self._big: big_cluster.BigCluster | None = None
         self._named: set[str] = set()
         """The nodes that each look at a big cluster asks for."""
-        self._directories = Directories(api, found, self._about_to_change, may_create=may_create_pods)
+        self.directories = Directories(api, found, self._about_to_change, may_create=may_create_pods)
         code = api.read("version", "get_code")
         major, minor = (int("".join(filter(str.isdigit, str(code[part]))) or 0) for part in ("major", "minor"))
         pod = next(iter(self._central(self._pods(f"app={CENTRAL}")).values()), None)
@@ -226,7 +226,7 @@ class KubernetesExecutor(ClusterExecutor):
             return NodeFiles(node, None)
         pods = list(self._pods(fields=f"spec.nodeName={node}"))
         # Servers that have a leader report the state of their own files.
-        return self._directories.inspect(
+        return self.directories.inspect(
             node, pods, lambda name: node not in self._led or LAST_COPY in name or name == named
         )
 
@@ -286,7 +286,7 @@ class KubernetesExecutor(ClusterExecutor):
     def found_cluster(self, database: Database, node: str, source: str = "") -> Reply:
         if not (found := self._node(node)).ready:
             return Reply(255, f"node {node} is not Ready: its files can't be reached")
-        return self._directories.found_cluster(node, database, source or database.file, found.address)
+        return self.directories.found_cluster(node, database, source or database.file, found.address)
 
     def restore(self, database: Database, via: str, path: Path) -> Reply:
         return self._in(via, lambda at: ovsdb_commands.restore(self.api, at, database, path), changes=True)
@@ -322,7 +322,7 @@ class KubernetesExecutor(ClusterExecutor):
     def set_aside(self, node: str, names: tuple[str, ...]) -> Reply:
         if not self._node(node).ready:
             return Reply(255, f"node {node} is not Ready: its files can't be reached")
-        return self._directories.set_aside(node, names)
+        return self.directories.set_aside(node, names)
 
     # -- the end --------------------------------------------------------------------------------------------------
 

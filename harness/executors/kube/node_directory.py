@@ -7,7 +7,8 @@ The documentation removes files with ``rm -rf``. Here they get other names, so t
 from __future__ import annotations
 
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
 
 from harness.cluster import CENTRAL, Database, DatabaseCopy, NodeFiles
 from harness.cluster.database_copy import LAST_COPY
@@ -31,6 +32,9 @@ DATABASE_TIMEOUT = 1500.0
 LIVES = 1700
 """Seconds after which a pod of this module ends by itself, in case nobody deletes it: more than its start and the
 longest command take."""
+
+RESERVED_LIFETIME = 4 * 3600
+"""The same for a pod that is kept running for a whole recovery, which converts and reads several databases."""
 
 DATA_PLANE_APPS = ("ovs", "ovs-dpdk")
 """The ``app`` labels of the pods in which ovsdb-tool never runs. An OOM kill there interrupts the node's traffic, and a
@@ -101,6 +105,7 @@ class Directories:
         self._installation = installation
         self._guard = guard
         self._may_create = may_create
+        self._reserved: dict[str, Place] = {}
 
     def names(self, node: str, pods: list[Object]) -> tuple[str, ...] | None:
         """Return the sorted file names, or None if listing failed. ``pods`` are the pods of Kube-OVN's namespace."""
@@ -213,37 +218,77 @@ class Directories:
                         return Place(meta["namespace"], meta["name"], container["name"]), mount["mountPath"]
         return None
 
-    # -- a pod for it ---------------------------------------------------------------------------------------------
+    # -- helper pods ----------------------------------------------------------------------------------------------
+
+    def dry_run_pod(self, node: str) -> None:
+        """Submit the helper pod for ``node`` with ``dryRun=All``. Raise :class:`StepFailed` if it is rejected."""
+        self._create(node, LIVES, dry_run="All")
+
+    @contextmanager
+    def reserve_pod(self, node: str) -> Iterator[ExecResult]:
+        """Keep a helper pod running on ``node`` for all commands in the block, and yield the result of a trial exec.
+
+        Raises :class:`StepFailed` if the pod does not start.
+        """
+        with self._pod(node, RESERVED_LIFETIME) as place:
+            self._reserved[node] = place
+            try:
+                yield self._exec(place, ["true"], COMMAND_TIMEOUT)
+            finally:
+                del self._reserved[node]
 
     def _in_new_pod(self, node: str, script: str, arguments: Sequence[str], timeout: float) -> ExecResult:
-        parent, _, directory = self._installation.directory.rpartition("/")
+        """Run ``script`` in the node's reserved helper pod, or in a temporary one if that is missing."""
+        directory = self._installation.directory.rpartition("/")[2]
         command = ["sh", "-c", script, "sh", f"/node/{directory}", *arguments]
-        name = f"ovnswap-files-{time.time_ns() % 10**12:012d}"
-        where = self._installation.namespace
-        central = self._api.find("apps", "read_namespaced_deployment", CENTRAL, where)
-        template = central["spec"]["template"]["spec"] if central is not None else {}
-        body = pod_body(name, self._installation, template, node, parent or "/")
-        try:
-            self._api.request("core", "create_namespaced_pod", where, body, field_manager=FIELD_MANAGER)
-        except Failure as failure:
-            raise StepFailed(f"a pod for the files of {node}: {failure.reason}", todo=_TODO.format(node)) from None
+        if (reserved := self._reserved.get(node)) is not None:
+            item = self._api.find("core", "read_namespaced_pod", reserved.pod, reserved.namespace)
+            if item is not None and running(item, "files") and not item["metadata"].get("deletionTimestamp"):
+                return self._exec(reserved, command, timeout)
+        with self._pod(node, LIVES) as place:
+            return self._exec(place, command, timeout)
+
+    def _exec(self, place: Place, command: Sequence[str], timeout: float) -> ExecResult:
+        result = pod_exec.run(self._api, place, command, timeout)
+        if result.verdict is Verdict.NOT_STARTED:  # The kubelet reports Running shortly before exec works.
+            time.sleep(2 * PAUSE)
+            result = pod_exec.run(self._api, place, command, timeout)
+        return result
+
+    @contextmanager
+    def _pod(self, node: str, lifetime: int) -> Iterator[Place]:
+        name, namespace = self._create(node, lifetime), self._installation.namespace
         try:
             self._started(name, node)
-            place = Place(where, name, "files")
-            result = pod_exec.run(self._api, place, command, timeout)
-            if result.verdict is Verdict.NOT_STARTED:  # the kubelet says Running a moment before it can exec
-                time.sleep(2 * PAUSE)
-                result = pod_exec.run(self._api, place, command, timeout)
-            return result
+            yield Place(namespace, name, "files")
         finally:
-            for _ in range(3):  # a failure is ignored, as the pod ends by itself
+            for _ in range(3):  # A failure is ignored, because the pod ends by itself.
                 try:
-                    self._api.request("core", "delete_namespaced_pod", name, where, grace_period_seconds=0)
+                    self._api.request("core", "delete_namespaced_pod", name, namespace, grace_period_seconds=0)
                     break
                 except Failure as failure:
                     if not failure.passing:
                         break
                     time.sleep(PAUSE)
+
+    def _create(self, node: str, lifetime: int, **options: str) -> str:
+        """Create a helper pod and return its name."""
+        name, namespace = f"ovnswap-files-{time.time_ns() % 10**12:012d}", self._installation.namespace
+        name += f"-{len(self._reserved)}" if self._reserved else ""  # The clock may not have advanced.
+        central = self._api.find("apps", "read_namespaced_deployment", CENTRAL, namespace)
+        template = central["spec"]["template"]["spec"] if central is not None else {}
+        parent = self._installation.directory.rpartition("/")[0] or "/"
+        body = pod_body(name, self._installation, template, node, parent, lifetime)
+        try:
+            self._api.request("core", "create_namespaced_pod", namespace, body, field_manager=FIELD_MANAGER, **options)
+        except Failure as failure:
+            raise StepFailed(
+                f"failed to create the helper pod on {node}: {failure.reason}",
+                why="the plan needs a pod with a hostPath volume to reach the database files",
+                todo=f"allow pods labeled app=ovnswap-files in {namespace} (Pod Security, admission policies, quotas), "
+                "then rerun the command",
+            ) from None
+        return name
 
     def _started(self, name: str, node: str) -> None:
         deadline = time.monotonic() + STARTS_WITHIN
@@ -260,14 +305,14 @@ class Directories:
             if status.get("phase") in ("Failed", "Succeeded"):
                 break
             time.sleep(PAUSE / 2)
-        seen = f"pod {name} for the files of {node} did not start within {STARTS_WITHIN:g} s: {said}"
-        raise StepFailed(seen, why="the directory can't be looked into", todo=_TODO.format(node))
+        raise StepFailed(
+            f"helper pod {name} on {node} did not start within {STARTS_WITHIN:g} s: {said}",
+            why="the plan needs it to reach the database files",
+            todo=f"check the kubelet and the image on {node}, then rerun the command; keep the database files there",
+        )
 
 
-_TODO = "bring node {} up, or clear its directory there by hand, then run the same command again"
-
-
-def pod_body(name: str, installation: Installation, template: Object, node: str, parent: str) -> Object:
+def pod_body(name: str, installation: Installation, template: Object, node: str, parent: str, lifetime: int = LIVES) -> Object:
     """A pod on ``node`` with ``parent`` of its file system at /node, which does nothing and ends by itself.
 
     It is bound to the node directly, so that labels, taints and the scheduler play no part; it uses the host's network,
@@ -284,7 +329,7 @@ def pod_body(name: str, installation: Installation, template: Object, node: str,
             "nodeName": node,
             "hostNetwork": True,
             "restartPolicy": "Never",
-            "activeDeadlineSeconds": LIVES,
+            "activeDeadlineSeconds": lifetime,
             "terminationGracePeriodSeconds": 0,
             **account,
             "automountServiceAccountToken": False,
@@ -295,7 +340,7 @@ def pod_body(name: str, installation: Installation, template: Object, node: str,
                     "name": "files",
                     "image": installation.image,
                     "imagePullPolicy": "IfNotPresent",
-                    "command": ["sleep", str(LIVES)],
+                    "command": ["sleep", str(lifetime)],
                     "securityContext": {"runAsUser": 0},
                     "volumeMounts": [{"name": "node", "mountPath": "/node"}],
                 }
