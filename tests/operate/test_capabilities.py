@@ -5,7 +5,7 @@ from __future__ import annotations
 from types import SimpleNamespace
 
 import pytest
-from support_door import LabApi
+from support_door import LabApi, through_the_door
 
 from harness.cluster import CENTRAL
 from harness.cluster.faults import Fault, FaultKind
@@ -92,4 +92,22 @@ def test_recovery_creates_no_pod_after_ovn_central_is_stopped(operators, monkeyp
     before_pod_creation(monkeypatch, lambda _: reject() if central(operators)["spec"]["replicas"] == 0 else None)
     result = operators.type("apply", *RECOVER, *APPLY)
     assert result.exit_code == ExitCode.OK, result.output
+    assert not helper_pods(operators)
+
+
+@pytest.mark.parametrize(("status", "is_created"), [(429, False), (504, True)])
+def test_helper_pod_creation_is_retried_after_transient_error(operators, tmp_path, monkeypatch, status, is_created):
+    executor = through_the_door(operators.lab, tmp_path, monkeypatch)
+    request, failures = LabApi.request, [Failure(status, "try again", sent=is_created)]
+
+    def patched(self, api, method, *args, **options):
+        if method != "create_namespaced_pod" or not failures:
+            return request(self, api, method, *args, **options)
+        if is_created:
+            request(self, api, method, *args, **options)
+        raise failures.pop()
+
+    monkeypatch.setattr(LabApi, "request", patched)
+    assert executor.set_aside(D, ("ovnnb_db.db",)).ok
+    assert not failures
     assert not helper_pods(operators)

@@ -272,23 +272,26 @@ class Directories:
                     time.sleep(PAUSE)
 
     def _create(self, node: str, lifetime: int, **options: str) -> str:
-        """Create a helper pod and return its name."""
+        """Create a helper pod, retrying transient errors, and return its name."""
         name, namespace = f"ovnswap-files-{time.time_ns() % 10**12:012d}", self._installation.namespace
         name += f"-{len(self._reserved)}" if self._reserved else ""  # The clock may not have advanced.
         central = self._api.find("apps", "read_namespaced_deployment", CENTRAL, namespace)
         template = central["spec"]["template"]["spec"] if central is not None else {}
         parent = self._installation.directory.rpartition("/")[0] or "/"
         body = pod_body(name, self._installation, template, node, parent, lifetime)
-        try:
-            self._api.request("core", "create_namespaced_pod", namespace, body, field_manager=FIELD_MANAGER, **options)
-        except Failure as failure:
-            raise StepFailed(
-                f"failed to create the helper pod on {node}: {failure.reason}",
-                why="the plan needs a pod with a hostPath volume to reach the database files",
-                todo=f"allow pods labeled app=ovnswap-files in {namespace} (Pod Security, admission policies, quotas), "
-                "then rerun the command",
-            ) from None
-        return name
+        options["field_manager"] = FIELD_MANAGER
+        deadline, may_exist = time.monotonic() + self._api.repeats_for, False
+        while True:
+            try:
+                self._api.request("core", "create_namespaced_pod", namespace, body, **options)
+                return name
+            except Failure as failure:
+                if failure.status == 409 and may_exist:  # An earlier attempt succeeded, but its response was lost.
+                    return name
+                if not failure.passing or time.monotonic() >= deadline:
+                    raise _creation_error(node, namespace, failure) from None
+                may_exist = may_exist or failure.sent
+            time.sleep(PAUSE)
 
     def _started(self, name: str, node: str) -> None:
         deadline = time.monotonic() + STARTS_WITHIN
@@ -310,6 +313,15 @@ class Directories:
             why="the plan needs it to reach the database files",
             todo=f"check the kubelet and the image on {node}, then rerun the command; keep the database files there",
         )
+
+
+def _creation_error(node: str, namespace: str, failure: Failure) -> StepFailed:
+    allow = f"allow pods labeled app=ovnswap-files in {namespace} (Pod Security, admission policies, quotas)"
+    return StepFailed(
+        f"failed to create the helper pod on {node}: {failure.reason}",
+        why="the plan needs a pod with a hostPath volume to reach the database files",
+        todo=f"{'wait until the API server responds' if failure.passing else allow}, then rerun the command",
+    )
 
 
 def pod_body(name: str, installation: Installation, template: Object, node: str, parent: str, lifetime: int = LIVES) -> Object:
