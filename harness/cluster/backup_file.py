@@ -11,6 +11,7 @@ import hashlib
 import json
 import re
 import shutil
+import stat
 import subprocess
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
@@ -86,6 +87,8 @@ IDENTITY = "mac_prefix"
 PACKED = {b"\x1f\x8b": "gunzip -k", b"\xfd7zXZ": "unxz -k", b"\x28\xb5\x2f\xfd": "unzstd"}
 """How compressed files begin, and what unpacks them."""
 
+MAX_BACKUP_BYTES = 4 << 30
+
 TOOL_TIME = 60.0
 """Seconds that a tool may take."""
 
@@ -110,16 +113,21 @@ class BackupFile:
 
 
 def read_backup(path: Path) -> BackupFile:
-    """Raises :class:`BadInput` for what no database can be restored from; nothing is changed."""
+    """Validate and summarize a backup. Raise :class:`BadInput` if no database can be restored from it."""
     if shutil.which("ovsdb-tool") is None:
         todo = "apt-get install openvswitch-common"
         raise BadInput("ovsdb-tool is not installed here", why="it reads the backup", todo=todo)
     try:
-        with path.open("rb") as file:  # which may be larger than the memory
-            digest = hashlib.file_digest(file, "sha256").hexdigest()
-            file.seek(0)
+        metadata = path.stat()
+        if not stat.S_ISREG(metadata.st_mode):
+            raise BadInput(f"{path} is not a regular file", todo="name a backup's file")
+        if metadata.st_size > MAX_BACKUP_BYTES:
+            seen = f"{path} is too large for a backup: {metadata.st_size} bytes"
+            why = f"the limit is {MAX_BACKUP_BYTES >> 30} GiB, because reading needs seven times the size in memory"
+            raise BadInput(seen, why=why, todo="check that this is the right file")
+        with path.open("rb") as file:
             beginning = file.read(100)
-        written = datetime.fromtimestamp(path.stat().st_mtime).astimezone()
+        written = datetime.fromtimestamp(metadata.st_mtime).astimezone()
     except OSError as error:
         raise BadInput(f"{path}: {error.strerror or error}", todo="name a backup's file") from None
     if unpack := next((tool for begin, tool in PACKED.items() if beginning.startswith(begin)), ""):
@@ -134,18 +142,23 @@ def read_backup(path: Path) -> BackupFile:
             f"{path} holds {name}", why="neither OVN_Northbound nor OVN_Southbound", todo="name another file"
         )
     _tool(path, "show-log", str(path))  # reads every record: a file that was cut short ends with an error
-    table = "NB_Global" if database is Database.NB else "SB_Global"
-    counted = [{"op": "select", "table": one, "where": [], "columns": ["_uuid"]} for one in TABLES[database]]
-    asked = [database.schema, {"op": "select", "table": table, "where": [], "columns": ["options"]}, *counted]
-    found = json.loads(_tool(path, "query", str(path), json.dumps(asked)))
-    if not found[0].get("rows"):
-        raise BadInput(f"{path} has no data", why=f"its table {table} is empty", todo="name another backup")
-    rows = {one: len(answer.get("rows", [])) for one, answer in zip(TABLES[database], found[1:], strict=False)}
-    version = _tool(path, "db-version", str(path)).strip()
-    identity = str(dict(found[0]["rows"][0]["options"][1]).get(IDENTITY, ""))
     with path.open("rb") as file:
         file.readline()
-        tables = json.loads(file.readline())["tables"]  # the first record is the schema (ovsdb(5))
+        tables = json.loads(file.readline())["tables"]  # The first record is the schema (ovsdb(5)).
+        file.seek(0)
+        digest = hashlib.file_digest(file, "sha256").hexdigest()
+    # The schema of a simulated lab has few tables. A real cluster rejects it when the schemas are compared.
+    table = "NB_Global" if database is Database.NB else "SB_Global"
+    selected = {name: "_uuid" for name in TABLES[database] if name in tables}
+    selected |= {table: "options"} if table in tables else {}
+    queries = [{"op": "select", "table": name, "where": [], "columns": [column]} for name, column in selected.items()]
+    answers = json.loads(_tool(path, "query", str(path), json.dumps([database.schema, *queries])))
+    found = {name: answer.get("rows", []) for name, answer in zip(selected, answers, strict=False)}
+    if table in tables and not found.get(table):
+        raise BadInput(f"{path} has no data", why=f"its table {table} is empty", todo="name another backup")
+    rows = {name: len(found[name]) for name in TABLES[database] if name in found}
+    version = _tool(path, "db-version", str(path)).strip()
+    identity = str(dict(found[table][0]["options"][1]).get(IDENTITY, "")) if table in found else ""
     columns = {
         f"{one}.{column}": json.dumps(described, sort_keys=True)
         for one, known in tables.items()

@@ -69,7 +69,7 @@ def test_a_file_that_can_not_be_restored_is_refused(tmp_path):
     half.write_bytes(whole.read_bytes()[:-40])
     packed = tmp_path / "night's.gz"
     packed.write_bytes(gzip.compress(whole.read_bytes()))
-    cases = {half: "no whole database", tmp_path / "none": "No such file", tmp_path: "Is a directory"}
+    cases = {half: "no whole database", tmp_path / "none": "No such file", tmp_path: "not a regular"}
     cases[packed] = r"is compressed -> gunzip -k '.*'\"'\"'s.gz', then"
     for path, words in cases.items():
         with pytest.raises(BadInput, match=words):
