@@ -13,6 +13,7 @@ import re
 import shutil
 import stat
 import subprocess
+import tempfile
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from datetime import datetime
@@ -24,7 +25,11 @@ from harness.cluster import Database
 from harness.errors import BadInput
 from harness.util.shell import word
 
-_HEAD = re.compile(rb"OVSDB JSON (\d+) ([0-9a-f]{40})\n")
+_HEAD = re.compile(rb"OVSDB (?:JSON|CLUSTER) (\d+) ([0-9a-f]{40})\n")
+_CLUSTERED = b"OVSDB CLUSTER"
+
+CONVERT_TIME = 600.0
+"""Seconds allowed for converting a clustered file."""
 
 
 def damage(path: Path, database: Database) -> str:
@@ -45,10 +50,43 @@ def damage(path: Path, database: Database) -> str:
     return "" if records else "it is empty"
 
 
+def is_clustered(path: Path) -> bool:
+    """Check whether ``path`` is the file of a Raft member instead of a standalone database."""
+    with path.open("rb") as file:
+        return file.read(len(_CLUSTERED)) == _CLUSTERED
+
+
+def without_partial_record(content: bytes) -> bytes:
+    """Drop the last record if it is incomplete, as it is in a file that was copied during a write."""
+    end = 0
+    while (head := _HEAD.match(content, end)) is not None and head.end() + int(head[1]) <= len(content):
+        end = head.end() + int(head[1])
+    # Each record has two lines, so a longer remainder is damage, which must be reported.
+    return content[:end] if content.count(b"\n", end) < 2 else content
+
+
+def convert_to_standalone(path: Path) -> str:
+    """Replace the clustered file ``path`` with a standalone one. On failure, keep it and return the error."""
+    try:
+        with tempfile.TemporaryDirectory(dir=path.parent) as directory:
+            converted = Path(directory) / "backup"
+            command = ["ovsdb-tool", "cluster-to-standalone", str(converted), str(path.absolute())]
+            done = subprocess.run(command, capture_output=True, text=True, timeout=CONVERT_TIME, check=False)
+            if done.returncode != 0:
+                return done.stderr.strip() or f"ovsdb-tool exited with code {done.returncode}"
+            converted.chmod(0o600)
+            converted.replace(path)
+    except (OSError, subprocess.TimeoutExpired) as error:
+        return str(error)
+    return ""
+
+
 def rows(path: Path) -> int | None:
     """How many rows the copy at ``path`` has in all its tables; None if it can't be read."""
     found: dict[tuple[str, str], bool] = {}
     try:
+        if is_clustered(path):
+            return None
         with path.open("rb") as file:
             for record in islice((json.loads(line) for line in file if not _HEAD.match(line)), 1, None):
                 tables = (pair for pair in record.items() if not pair[0].startswith("_"))
@@ -132,7 +170,7 @@ def read_backup(path: Path) -> BackupFile:
         raise BadInput(f"{path}: {error.strerror or error}", todo="name a backup's file") from None
     if unpack := next((tool for begin, tool in PACKED.items() if beginning.startswith(begin)), ""):
         raise BadInput(f"{path} is compressed", todo=f"{unpack} {word(str(path))}, then name the file that it leaves")
-    if beginning.startswith(b"OVSDB CLUSTER"):
+    if beginning.startswith(_CLUSTERED):
         todo = f"ovsdb-tool cluster-to-standalone NEW_FILE {word(str(path))}, then name NEW_FILE"
         raise BadInput(f"{path} is the file of a cluster's member, not a backup", todo=todo)
     name = _tool(path, "db-name", str(path)).strip()

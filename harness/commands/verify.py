@@ -83,6 +83,9 @@ def _backups(view: ClusterView, last: RunRecord) -> list[Check]:
             checks.append(Check("BACKUP", WARN, f"{name} is not here", f"it was written on {last.host}"))
         elif wrong := backup_file.damage(Path(name), database):
             checks.append(Check("BACKUP", REFUSED, f"{name}: {wrong}", "it can't be restored", "make another backup"))
+        elif backup_file.is_clustered(Path(name)):
+            convert = f"before a restore: ovsdb-tool cluster-to-standalone NEW_FILE {word(name)}"
+            checks.append(Check("BACKUP", WARN, f"{name} is intact, but is a clustered file", todo=convert))
         else:
             first = view.node_ips[0] if view.node_ips else "FIRST-OF-NODE_IPS"
             line = backup_file.restore(name, database, view.directory)

@@ -189,7 +189,7 @@ APPCTL = """#!/bin/sh
 shift 4
 case "$1" in
   cluster/status) cat "$(dirname "$0")/status" ;;
-  ovsdb-server/get-db-storage-status) [ -s "$(dirname "$0")/storage" ] && cat "$(dirname "$0")/storage" ;;
+  ovsdb-server/get-db-storage-status) [ -s "$(dirname "$0")/storage" ] && cat "$(dirname "$0")/storage" || exit 2 ;;
 esac
 """
 

@@ -324,7 +324,9 @@ def _creation_error(node: str, namespace: str, failure: Failure) -> StepFailed:
     )
 
 
-def pod_body(name: str, installation: Installation, template: Object, node: str, parent: str, lifetime: int = LIVES) -> Object:
+def pod_body(
+    name: str, installation: Installation, template: Object, node: str, parent: str, lifetime: int = LIVES
+) -> Object:
     """A pod on ``node`` with ``parent`` of its file system at /node, which does nothing and ends by itself.
 
     It is bound to the node directly, so that labels, taints and the scheduler play no part; it uses the host's network,

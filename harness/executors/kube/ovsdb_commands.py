@@ -20,6 +20,7 @@ from harness.errors import Inconclusive, OvnswapError
 from harness.executor import Reply, said
 from harness.executors.kube import pod_exec
 from harness.executors.kube.api import Api
+from harness.executors.kube.memory_limit import FREE_MEMORY, LIMIT_MEMORY
 from harness.executors.kube.pod_exec import ExecResult, Job, Place, Verdict
 from harness.steps.lines import COPY
 from harness.util import private_files
@@ -42,11 +43,12 @@ _ALARM = 142
 _APPCTL = 'p=$(command -v ovn-appctl || command -v ovs-appctl) || exit 127; exec "$p" "$@"'
 
 # All questions to a server in one exec. A server with damaged storage answers the first one as if it were healthy; an
-# old OVS does not know the second, which is no error. A server whose file was replaced goes on with the old one, which
-# has no name any more, until it ends.
+# old OVS rejects the second with exit code 2. Any other failure leaves the storage unknown, and fails the query.
+# A server whose file was replaced keeps using the unlinked old file until it exits.
 _STATUS = """p=$(command -v ovn-appctl || command -v ovs-appctl) || exit 127
 "$p" -T "$1" -t "$2" cluster/status "$3" || exit
-storage=$("$p" -T "$1" -t "$2" ovsdb-server/get-db-storage-status "$3" 2>/dev/null)
+storage=$("$p" -T "$1" -t "$2" ovsdb-server/get-db-storage-status "$3") || [ "$?" = 2 ] ||
+  { echo "the storage status query failed" >&2; exit 1; }
 case $storage in
   "" | "status: ok") ! ovsdb-tool db-is-standalone "$4" 2>/dev/null || storage="status: $4 is standalone" ;;
 esac
@@ -65,45 +67,66 @@ mkdir "$1"
 trap 'rm -rf "$1"' EXIT
 """
 
-# ovsdb-tool takes nearly seven times the file's size (measured: 398 MB for 60 MB, OVS 3.1). What the container may have
-# is in its cgroup, of version 2 or 1; what the node has left, in /proc. A file that nobody can read limits nothing.
-MEMORY = """free=$(cat /proc/meminfo 2>/dev/null | awk '/^MemAvailable:/ { print $2 }')
-group=/sys/fs/cgroup
-max=$(cat $group/memory.max $group/memory/memory.limit_in_bytes 2>/dev/null)
-case $max in
-  "" | *[!0-9]*) ;;
-  *)
-    used=$(cat $group/memory.current $group/memory/memory.usage_in_bytes 2>/dev/null)
-    cache=$(cat $group/memory.stat $group/memory/memory.stat 2>/dev/null | awk '/^inactive_file/ { print $2 }')
-    own=$(((max - used + cache) / 1024))
-    [ "$own" -gt "$free" ] 2>/dev/null || free=$own
-    ;;
-esac
+NO_MEMORY, NO_GUNZIP = 75, 76
+"""Exit codes of the scripts below."""
+_OUT_OF_MEMORY = (NO_MEMORY, 134, 137, 139)
+"""The same, and the signals with which ovsdb-tool ends at a memory limit: SIGABRT, SIGKILL and SIGSEGV."""
+
+# Skip a conversion that is expected to fail, because it would only put the container under memory pressure.
+MEMORY = f"""{FREE_MEMORY}
 if [ "$free" -lt "$((7 * size))" ] 2>/dev/null; then
   echo "no memory for a copy, which takes $((7 * size)) KiB: $free KiB are free" >&2
-  exit 1
+  exit {NO_MEMORY}
 fi
 """
 
+# Some images lack gzip. The checksum reveals a failure anywhere in the pipes.
+_PACK = "pack() { if command -v gzip >/dev/null; then gzip -c; else cat; fi | base64; }"
+
 _BACKUP = f"""size=$(du -k "$2" | cut -f 1)
 {MEMORY}
+{LIMIT_MEMORY}
 {_ROOM}
+{_PACK}
 ovsdb-tool cluster-to-standalone "$1/backup" "$2"
 sha256sum < "$1/backup"
-gzip -c "$1/backup" | base64
+pack < "$1/backup"
 """
 
-# The end of the input can't be told through an exec, so its length is.
+# Streams the clustered file in constant memory. The server only appends to it, so a prefix is a consistent log. If a
+# compaction replaces the file meanwhile, the length or the checksum does not match.
+_BACKUP_CLUSTERED = f"""set -e
+{_PACK}
+length=$(wc -c < "$1")
+echo "$(head -c "$length" "$1" | sha256sum) $length"
+head -c "$length" "$1" | pack
+"""
+
+# An exec cannot signal the end of its input, so the length is passed. $6 is "gzip" if the input is compressed.
 _RESTORE = f"""size=$2
+{FREE_MEMORY}
+{LIMIT_MEMORY}
 {_ROOM}
-head -c "$3" >"$1/backup.gz"
-gunzip "$1/backup.gz"
+head -c "$3" >"$1/input"
+[ "$(wc -c <"$1/input")" -eq "$3" ] || {{ echo "the backup arrived truncated" >&2; exit 1; }}
+if [ "$6" = gzip ]; then
+  command -v gunzip >/dev/null || exit {NO_GUNZIP}
+  mv "$1/input" "$1/backup.gz"
+  gunzip "$1/backup.gz"
+else
+  mv "$1/input" "$1/backup"
+fi
 ovsdb-client --timeout=60 restore "$4" "$5" <"$1/backup"
 """
 
 # Configurations in the file, one a line: of the snapshot (prev_servers) or of a later entry, with the entry's index.
 # Entries can be long, so the lines are shortened on the node.
-_SERVERS = r"""grep -aoE '"(prev_servers|servers)":\{("[0-9a-f-]{36}":("[^"]*"|\{[^{}]*\}),?)*\}' "$1" || true"""
+_SERVERS = (
+    FREE_MEMORY
+    + LIMIT_MEMORY
+    + r"""grep -aoE '"(prev_servers|servers)":\{("[0-9a-f-]{36}":("[^"]*"|\{[^{}]*\}),?)*\}' "$1"
+"""
+)
 
 _SID = re.compile(r'"([0-9a-f-]{36})":(?:"([^"]*)"|(\{[^{}]*\}))')
 
@@ -160,24 +183,37 @@ def run(api: Api, place: Place, *command: str) -> Reply:
 
 
 def backup(api: Api, place: Place, database: Database, path: Path) -> Reply:
-    """Copy the database out as a standalone file to ``path``; its checksum is compared."""
-    command = ["sh", "-c", _BACKUP, "backup", f"/etc/ovn/{COPY}", f"/etc/ovn/{database.file}"]
-    result = pod_exec.run(api, place, command, BACKUP_TIMEOUT)
+    """Copy the database to the standalone file ``path`` and verify its checksum.
+
+    If the container lacks the memory for the conversion, the clustered file is copied and converted on this machine.
+    If that is not possible either, ``path`` is the clustered file, which holds the same data.
+    """
+    file = f"/etc/ovn/{database.file}"
+    result = pod_exec.run(api, place, ["sh", "-c", _BACKUP, "backup", f"/etc/ovn/{COPY}", file], BACKUP_TIMEOUT)
+    if is_clustered := result.code in _OUT_OF_MEMORY:
+        result = pod_exec.run(api, place, ["sh", "-c", _BACKUP_CLUSTERED, "backup", file], BACKUP_TIMEOUT)
     if not result.ok:
         return reply(result)
-    checksum, _, body = result.stdout.partition(b"\n")
+    header, _, body = result.stdout.partition(b"\n")
     try:
-        content = gzip.decompress(base64.b64decode(body))
+        content = base64.b64decode(body)
+        content = gzip.decompress(content) if content.startswith(b"\x1f\x8b") else content
     except (ValueError, OSError, EOFError, zlib.error) as error:
         return Reply(1, f"the copy of {database} from {place.pod} arrived broken: {error}")
-    if hashlib.sha256(content).hexdigest() != checksum.split()[0].decode():
-        return Reply(1, f"the copy of {database} from {place.pod} arrived with another checksum")
+    fields = header.decode(errors="replace").split()
+    if fields[:1] != [hashlib.sha256(content).hexdigest()] or (is_clustered and fields[-1] != str(len(content))):
+        errors = result.stderr.decode(errors="replace").strip()
+        return Reply(1, f"the copy of {database} from {place.pod} arrived with another checksum {errors}".rstrip())
+    if is_clustered:
+        content = backup_file.without_partial_record(content)
     try:
         private_files.write(path, content)
     except OSError as error:
         raise OvnswapError(f"can't write the backup {path}: {error.strerror}", todo="--backups DIRECTORY") from None
     if wrong := backup_file.damage(path, database):
         return Reply(1, f"the copy of {database} from {place.pod} can't be read: {wrong}")
+    if is_clustered and (error_text := backup_file.convert_to_standalone(path)):
+        api.tell(f"warning: {path} is a clustered file, and must be converted before a restore: {error_text}")
     return Reply(0, str(path))
 
 
@@ -186,11 +222,14 @@ def restore(api: Api, place: Place, database: Database, path: Path) -> Reply:
 
     Raises :class:`Inconclusive` if nobody knows whether it has.
     """
-    content = gzip.compress(path.read_bytes())
+    plain = path.read_bytes()
     socket = f"unix:/var/run/ovn/ovn{database}_db.sock"
     size = str(path.stat().st_size // 1024 + 1)
-    command = ["sh", "-c", _RESTORE, "restore", f"/etc/ovn/{COPY}", size, str(len(content)), socket, database.schema]
-    result = pod_exec.run(api, place, command, BACKUP_TIMEOUT, stdin=content)
+    for encoding, content in (("gzip", gzip.compress(plain)), ("plain", plain)):
+        arguments = f"/etc/ovn/{COPY}", size, str(len(content)), socket, database.schema, encoding
+        result = pod_exec.run(api, place, ["sh", "-c", _RESTORE, "restore", *arguments], BACKUP_TIMEOUT, stdin=content)
+        if result.code != NO_GUNZIP:
+            break
     if result.unknown:
         why = "it is one transaction, and whether it took place is not known"
         todo = "look at the rows, then run the same command again"

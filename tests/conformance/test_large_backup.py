@@ -1,0 +1,122 @@
+"""Backup and restore with the real ovsdb-tool, in a container that lacks memory or gzip."""
+
+from __future__ import annotations
+
+import shutil
+import subprocess
+from dataclasses import dataclass
+from pathlib import Path
+from types import SimpleNamespace
+
+import pytest
+
+from harness.cluster import Database, backup_file
+from harness.executors.kube import ovsdb_commands, pod_exec
+from harness.executors.kube.pod_exec import ExecResult, Place, Verdict
+
+NB = Database.NB
+PLACE = Place("kube-system", "ovn-central-1", "ovn-central")
+PROGRAMS = "sh awk base64 cat cut df du gzip gunzip head mkdir mv ovsdb-tool rm sha256sum tail wc"
+pytestmark = pytest.mark.usefixtures("real_ovsdb")
+
+
+@dataclass
+class Container:
+    """Runs the commands of an exec on this machine, with ``root`` as /etc/ovn and as the cgroup."""
+
+    root: Path
+
+    def run(self, _api, _place, command, _timeout, stdin=b"") -> ExecResult:
+        words = [word.replace("/etc/ovn", str(self.root)).replace("/sys/fs/cgroup", str(self.root)) for word in command]
+        done = subprocess.run(words, input=stdin, capture_output=True, env={"PATH": f"{self.root}/bin"}, check=False)
+        return ExecResult(
+            Verdict.NONZERO if done.returncode else Verdict.DONE, done.returncode, done.stdout, done.stderr
+        )
+
+    def remove(self, *programs: str) -> None:
+        for program in programs:
+            (self.root / "bin" / program).unlink(missing_ok=True)
+
+    def install(self, program: str, script: str) -> None:
+        self.remove(program)
+        (self.root / "bin" / program).write_text(f"#!/bin/sh\n{script}\n")
+        (self.root / "bin" / program).chmod(0o755)
+
+    def exhaust_memory(self) -> None:
+        (self.root / "memory.max").write_text(f"{1 << 30}\n")
+        (self.root / "memory.current").write_text(f"{(1 << 30) - 8192}\n")
+
+
+@pytest.fixture
+def container(tmp_path, monkeypatch) -> Container:
+    made = Container(tmp_path / "container")
+    (made.root / "bin").mkdir(parents=True)
+    for program in PROGRAMS.split():
+        (made.root / "bin" / program).symlink_to(shutil.which(program))
+    (tmp_path / "plain").write_bytes(
+        backup_file.as_standalone(
+            [
+                {
+                    "name": NB.schema,
+                    "version": "1.0.0",
+                    "tables": {"T": {"isRoot": True, "columns": {"a": {"type": "string"}}}},
+                },
+                {"T": {"11111111-1111-4111-8111-111111111111": {}}},
+            ]
+        )
+    )
+    command = ["ovsdb-tool", "create-cluster", made.root / NB.file, tmp_path / "plain", "tcp:127.0.0.1:6643"]
+    subprocess.run(command, check=True, capture_output=True)
+    monkeypatch.setattr(pod_exec, "run", made.run)
+    return made
+
+
+@pytest.mark.parametrize(
+    "handicap",
+    [
+        Container.exhaust_memory,
+        lambda container: container.install("ovsdb-tool", "exit 134"),
+        lambda container: container.remove("gzip"),
+    ],
+    ids=["low memory", "conversion aborts", "no gzip"],
+)
+def test_backup_is_standalone_despite_container_limits(container, tmp_path, handicap):
+    handicap(container)
+    reply = ovsdb_commands.backup(None, PLACE, NB, tmp_path / "backup")
+    assert reply.ok, reply.text
+    assert backup_file.rows(tmp_path / "backup") == 1
+    assert (tmp_path / "backup").stat().st_mode & 0o777 == 0o600
+
+
+def test_backup_keeps_complete_records_of_clustered_file_without_local_ovsdb_tool(container, tmp_path, monkeypatch):
+    container.exhaust_memory()
+    content, warnings = (container.root / NB.file).read_bytes(), list[str]()
+    (container.root / NB.file).write_bytes(content + content[:100])
+    monkeypatch.setenv("PATH", str(tmp_path / "empty"))
+    assert ovsdb_commands.backup(SimpleNamespace(tell=warnings.append), PLACE, NB, tmp_path / "backup").ok
+    assert (tmp_path / "backup").read_bytes() == content
+    assert len(warnings) == 1
+
+
+def test_backup_fails_if_clustered_file_is_read_partially(container, tmp_path):
+    container.exhaust_memory()
+    container.install("head", f'exec {shutil.which("head")} -c 100 "$3"')
+    assert not ovsdb_commands.backup(None, PLACE, NB, tmp_path / "backup").ok
+    assert not (tmp_path / "backup").exists()
+
+
+@pytest.mark.parametrize("missing", [(), ("gzip", "gunzip")], ids=["gzip", "no gzip"])
+def test_restore_delivers_backup_to_ovsdb_client(container, tmp_path, missing):
+    container.remove(*missing)
+    container.install("ovsdb-client", f"cat >>{tmp_path}/received")
+    reply = ovsdb_commands.restore(None, PLACE, NB, tmp_path / "plain")
+    assert reply.ok, reply.text
+    assert (tmp_path / "received").read_bytes() == (tmp_path / "plain").read_bytes()
+
+
+@pytest.mark.parametrize(("code", "has_status"), [(2, True), (1, False), (142, False)])
+def test_status_query_fails_if_storage_query_gets_no_response(container, code, has_status):
+    """An old server rejects the storage query with exit code 2."""
+    container.install("ovn-appctl", f'[ "$5" = cluster/status ] || exit {code}')
+    command = ["sh", "-c", ovsdb_commands._STATUS, "status", "1", NB.control, NB.schema, f"/etc/ovn/{NB.file}"]
+    assert container.run(None, PLACE, command, 0).ok == has_status
