@@ -131,7 +131,7 @@ for name in nb:OVN_Northbound sb:OVN_Southbound; do
   esac
   echo "$state"
 done
-run ls -lnA /etc/ovn
+run ls -lnA /etc/ovn || echo "ls: failed with exit code $?"
 run ovsdb-server --version
 true
 '

@@ -239,6 +239,7 @@ damaged() (
         function silent() {
           if (asked) print db " at " ip ": no answer"
         }
+        ip == "" && $1 != "@" { print db ": " $0; next }
         $1 == "@" {
           silent()
           ip = $2; asked = index(spared, " " ip " ") == 0
@@ -277,6 +278,7 @@ edit_label() (
 )
 
 # back_up nb|sb [NODE]: into a file here, from the leader or from that node.
+# The conversion may use three quarters of the container's free memory.
 # Kube-OVN takes the x from all directories in /etc/ovn when a pod starts
 back_up() (
   umask 077
@@ -287,11 +289,26 @@ back_up() (
     if [ "$free" -lt "$(du -k "$0" | cut -f 1)" ]; then
       echo "no room for a copy"; exit 1; fi >&2
     d=ovnswap-copy; chmod 700 $d 2>/dev/null; rm -rf $d; mkdir $d
-    ovsdb-tool cluster-to-standalone $d/db "$0" && cat $d/db; rm -rf $d'
+    g=/sys/fs/cgroup; m=$g/memory/memory
+    max=$(cat $g/memory.max $m.limit_in_bytes 2>/dev/null)
+    case $max in "" | max) ;; *)
+      used=$(cat $g/memory.current $m.usage_in_bytes 2>/dev/null)
+      cache=$(cat $g/memory.stat $m.stat 2>/dev/null | grep ^inactive_file)
+      cache=${cache#* }; ulimit -c 0
+      ulimit -v $(((max - used + cache) / 1365)) ;;
+    esac
+    ovsdb-tool cluster-to-standalone $d/db "$0"
+    case $? in
+      0) cat $d/db ;;
+      134 | 137 | 139) echo "out of memory: copying the clustered file;" \
+        "run ovsdb-tool cluster-to-standalone before a restore" >&2; cat "$0" ;;
+      *) false ;;
+    esac
+    code=$?; rm -rf $d; exit $code'
   k exec "$(pod_on "$node")" -c ovn-central -- \
     sh -c "$copy" "/etc/ovn/ovn$1_db.db" >"$file" && [ -s "$file" ] &&
     say "  $file" && exit 0
-  fail "$file is empty"
+  fail "the backup failed, and $file is incomplete"
 )
 
 # stop_central nb|sb... [-- CLUSTER...]: not if one of these databases has a
@@ -306,7 +323,12 @@ stop_central() (
   rows=$(pods stopped) || fail "$rows"
   for db in "$@"; do
     [ "$db" != -- ] || break
-    [ -z "$(ask "$db" | awk -v made=" $* " '
+    [ -n "$rows" ] || break
+    replies=$(ask "$db")
+    unknown=$(echo "$replies" | grep -E \
+      '^(error: kubectl|Unable to connect|The connection)|Forbidden|Unauthorized')
+    [ -z "$unknown" ] || fail "it is unknown whether $db has a leader: $unknown"
+    [ -z "$(echo "$replies" | awk -v made=" $* " '
       /^Cluster ID:/ { cluster = substr($4, 2, 36) }
       /^Role: leader/ && index(made, " " cluster " ") == 0')" ] ||
       fail "$db has a leader: nothing is lost"
@@ -451,7 +473,8 @@ roll_new() (
   one_at_a_time "$1" && todo=$(unreplaced "$1") || exit
   if [ -n "$todo" ]; then
     in_order || exit
-    old_pods | grep -qv '|True|' || fail "a member's pod would go first"
+    old=$(old_pods) || fail "$old"
+    echo "$old" | grep -qv '|True|' || fail "a member's pod would go first"
     let_go "$1" || exit
   fi
   hold && wait_voter "$2"
@@ -608,7 +631,7 @@ set_aside() (
 do [ ! -e \$f ] || mv \$f \$f.aside-\$(date +%s); done"
   pod=$(still_ready "$2") || fail "$pod"
   [ -n "$pod" ] &&
-    k exec "$pod" -c ovn-central -- sh -c "cd /etc/ovn && $move" && exit 0
+    k exec "$pod" -c ovn-central -- sh -ec "cd /etc/ovn; $move" && exit 0
   quoted=$(quoted_directory) || exit
   person "On $2, type:  if [ \"\$(ip addr show to $3)\" ]; \
 then cd $quoted && $move; else echo wrong node; fi"
@@ -735,7 +758,7 @@ note() (
   [ -n "$changes" ] || exit 0
   path="{.metadata.annotations['ovnswap/runs']}"
   runs=$(k get lease ovnswap -o "jsonpath=$path") ||
-    kubectl -n "$ns" create -f - <<END
+    kubectl -n "$ns" create -f - <<END || exit 0 # Keep unread records.
 {"apiVersion": "coordination.k8s.io/v1", "kind": "Lease",
  "metadata": {"name": "ovnswap"}, "spec": {}}
 END
