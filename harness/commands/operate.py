@@ -42,7 +42,7 @@ if TYPE_CHECKING:
     from harness.executors.kube.executor import KubernetesExecutor
     from harness.executors.kube.lease import Lock
 
-PASSING = ("LEADER", "PODS", "ALIVE", "Q-STRICT", "ROLLOUT", "leader-alone", "no-connection")
+PASSING = ("LEADER", "MAJORITY", "PODS", "ALIVE", "Q-STRICT", "ROLLOUT", "leader-alone", "no-connection")
 """Checks that refuse a plan for what may be over in a moment."""
 SETTLES_IN = 90.0
 """Seconds that a resumed run waits until the checks of :data:`PASSING` are over."""
