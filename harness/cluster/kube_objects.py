@@ -8,7 +8,7 @@ from collections.abc import Iterable, Mapping
 from datetime import datetime
 from typing import Any
 
-from harness.cluster import Node, Pod, RolloutStatus, Workload, managers, saved_fields
+from harness.cluster import Node, Pod, RolloutStatus, Workload, managers, saved_fields, workload_settings
 from harness.cluster.rollout_order import BRAKE
 
 Object = Mapping[str, Any]
@@ -123,6 +123,7 @@ def workload(kind: str, item: Object, container: str) -> Workload:
         sets_version_compatibility=sets_version_compatibility(container_named(spec["template"]["spec"], container)),
         placing={key: spec["template"]["spec"][key] for key in _PLACING if key in spec["template"]["spec"]},
         saved=saved_fields.read(item["metadata"]),
+        settings=workload_settings.read(item, container_named(spec["template"]["spec"], container)),
     )
 
 

@@ -13,6 +13,7 @@ from typing import Any, NamedTuple
 
 from harness.cluster.addresses import host_of, split_list
 from harness.cluster.file_problem import FileProblem, FileState
+from harness.cluster.workload_settings import WorkloadSettings
 
 CENTRAL = "ovn-central"
 """The Deployment of the databases, its container, and the value of its pods' label app."""
@@ -272,6 +273,7 @@ class Workload:
     ``unsupported`` is (what it shows that the procedures are not made for, why, what to do), () as a rule; a fourth
     entry is the finding's id, if it is not unsupported-mode.
     ``saved`` holds the previous values of fields that a run has overridden (:mod:`harness.cluster.saved_fields`).
+    ``settings`` is None if the input does not contain the workload's object.
     ``sets_version_compatibility`` is whether OVN_VERSION_COMPATIBILITY has a value, or None if the input does not show
     it (see :mod:`harness.cluster.nb_leader`).
     """
@@ -295,6 +297,7 @@ class Workload:
     placing: Mapping[str, Any] = field(default_factory=dict)
     unsupported: tuple[str, ...] = ()
     saved: Mapping[str, int] = field(default_factory=dict)
+    settings: WorkloadSettings | None = None
     sets_version_compatibility: bool | None = None
 
     @property

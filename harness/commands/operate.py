@@ -28,6 +28,7 @@ from harness.commands.running import RunJournal, Target, record_of, reporter_of,
 from harness.diagnosis import forbidding, plan_checks
 from harness.errors import BadInput, ExitCode, Interrupted, OvnswapError, Refused, StoppedSafe
 from harness.executor import LabExecutor, Reply
+from harness.procedures.assumptions import check_assumptions
 from harness.procedures.plan import Plan
 from harness.procedures.plan_diagnosis import label_of_others
 from harness.procedures.wanted import Wanted
@@ -215,7 +216,7 @@ def check_release(plan: Plan, view: ClusterView) -> None:
         if isinstance(step, SetEnv) and (step.workload, step.variable) == (CENTRAL, "NODE_IPS")
     ]
     kick_first = bool(kicks) and (not listed or kicks[0] < listed[0])
-    for check in (*plan_checks.version(view, kick_first), *label_of_others(view, plan)):
+    for check in (*plan_checks.version(view, kick_first), *label_of_others(view, plan), *check_assumptions(view, plan)):
         if check.verdict == preflight.REFUSED:
             raise Refused(f"{check.id}: {check.seen}", why=check.why, todo=check.todo)
 

@@ -11,6 +11,7 @@ from harness.cluster.preflight import REFUSED, WARN, Check
 from harness.diagnosis.base import Files
 from harness.diagnosis.conditions import between, nb_leader, tls
 from harness.diagnosis.unread_files import check_readable
+from harness.procedures.assumptions import check_assumptions
 from harness.procedures.plan import Plan, StepForecast, Target
 from harness.steps import ClearFiles, Label, Unlabel
 from harness.util.shell import word
@@ -50,6 +51,7 @@ def judged(
             checks += check_readable(view, files or {}, node)
     checks += [] if forgotten else label_of_others(view, plan)
     checks += between.not_understood.found(view)
+    checks += check_assumptions(view, plan)
     checks += [replace(check, verdict=WARN) for check in nb_leader.nb_leader_not_listed.found(view)]
     told = replace(plan, checks=(*checks, *(finding.check for finding in found)))
     return told if told.refusals else replace(told, checks=(*told.checks, *lost_majority(plan.forecast(view))))

@@ -230,7 +230,19 @@ look() (
   while [ "$1" != -- ]; do nodes="$nodes $1"; shift; done
   shift
   # shellcheck disable=SC2086 # a word each
-  labelled $nodes && until_so 9 'the files' damaged "$@" && in_order "$@"
+  labelled $nodes && until_so 9 'the files' damaged "$@" && in_order "$@" &&
+    check_strategy
+)
+# check_strategy: the rollout must replace exactly one pod at a time
+check_strategy() (
+  at=.spec.strategy.rollingUpdate
+  found=$(central "{$at.maxSurge}/{$at.maxUnavailable}") ||
+    fail 'failed to read ovn-central'
+  case $found in 0/1 | 0%/1) exit 0 ;; esac
+  patch='"rollingUpdate":{"maxSurge":0,"maxUnavailable":1}'
+  patch="{\"spec\":{\"strategy\":{\"type\":\"RollingUpdate\",$patch}}}"
+  say "Fix: kubectl patch deployment ovn-central -n $ns -p '$patch'"
+  fail "maxSurge/maxUnavailable of ovn-central is $found, and must be 0/1"
 )
 damaged() (
   for db in nb sb; do

@@ -51,6 +51,11 @@ def test_script_saves_and_restores_min_ready_seconds(
     assert expected == (patch and (patch["spec"]["minReadySeconds"], patch["metadata"]["annotations"][ANNOTATION]))
 
 
+@pytest.mark.parametrize(("strategy", "code"), [("0/1", 0), ("0%/1", 0), ("0/2", 1), ("25%/25%", 1), ("/", 1), ("", 1)])
+def test_first_step_of_script_checks_strategy(strategy: str, code: int) -> None:
+    assert run_call("labelled() { :; }; damaged() { :; }; in_order() { :; }; look --", strategy).returncode == code
+
+
 @pytest.mark.parametrize("call", ["override_min_ready", "restore_min_ready"])
 def test_script_does_not_patch_unreadable_deployment(call: str) -> None:
     result = run_call(call, "unreadable")
