@@ -8,22 +8,44 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from harness.cluster import CENTRAL, ClusterView, Workload
+from harness.cluster.kube_objects import same
 from harness.cluster.preflight import REFUSED, Check
-from harness.procedures.plan import Plan
+from harness.procedures.plan import Plan, Target
 from harness.steps import RollNextPod, SetEnv
 from harness.util.shell import word
 
-STRATEGY = "STRATEGY"
+ADDRESS, STRATEGY = "ADDRESS", "STRATEGY"
 STRATEGY_PATCH = '{"spec":{"strategy":{"type":"RollingUpdate","rollingUpdate":{"maxSurge":0,"maxUnavailable":1}}}}'
 
 
 def check_assumptions(view: ClusterView, plan: Plan) -> list[Check]:
     """Return a refusal or a warning for each assumption of ``plan`` that does not hold in ``view``."""
     checks: list[Check] = []
+    if plan.new is not None and plan.verb not in ("repair", "recover", "restore"):
+        checks += _check_address(view, plan.new)
     central = view.workload(CENTRAL)
     if central is not None and _rolls_central(plan):
         checks += _check_strategy(view, central)
     return checks
+
+
+def _check_address(view: ClusterView, new: Target) -> Iterator[Check]:
+    """Refuse a new node whose address cannot be added to NODE_IPS."""
+    set_address = f"set the kubelet's --node-ip on {new.node}, then check it: kubectl get node {word(new.node)} -o wide"
+    if not new.address:
+        why = "NODE_IPS and OVN_DB_IPS would get an empty entry"
+        todo = f"wait until the cloud controller has initialized the node, or {set_address}"
+        yield Check(ADDRESS, REFUSED, f"node {new.node} has no InternalIP", why, todo)
+        return
+    others = (node for node in view.nodes if node.name != new.node and same(node.address) == same(new.address))
+    if (other := next(others, None)) is not None:
+        seen = f"nodes {new.node} and {other.name} have the same InternalIP, {new.address}"
+        todo = f"delete the Node object that is stale, or {set_address}"
+        yield Check(ADDRESS, REFUSED, seen, "members are matched to nodes by address", todo)
+    members = [address for address in view.node_ips if address != new.address]
+    if members and all((":" in address) != (":" in new.address) for address in members):
+        seen = f"node {new.node} has no InternalIP in the IP family of NODE_IPS"
+        yield Check(ADDRESS, REFUSED, seen, "it could not connect to the other members", set_address)
 
 
 def _rolls_central(plan: Plan) -> bool:

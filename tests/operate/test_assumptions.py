@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import shlex
+from dataclasses import replace
 from typing import Any
 
 import pytest
@@ -52,3 +53,13 @@ def test_apply_changes_nothing_with_unsafe_strategy(operators: Operators, proced
     result = operators.type("apply", "remove", OLD, "--procedure", procedure, "--yes", "--no-writes")
     assert result.exit_code == ExitCode.REFUSED
     assert len(operators.lab.view().labelled()) == 3
+
+
+@pytest.mark.parametrize("wanted", [ADD, REPLACE], ids=["add", "replace"])
+@pytest.mark.parametrize("address", ["", "fd00::6", "172.18.0.9"], ids=["missing", "other family", "duplicate"])
+def test_plan_is_refused_if_new_node_has_no_usable_address(operators: Operators, wanted: Wanted, address: str) -> None:
+    view = operators.lab.view()
+    *members, spare = view.nodes
+    nodes = (*members, replace(spare, address=address), replace(spare, name="worker", address="172.18.0.9"))
+    plan = make(wanted, replace(view, nodes=nodes), lambda _node: None)
+    assert [check.id for check in plan.refusals] == ["ADDRESS"]
