@@ -111,6 +111,11 @@ def _directory(template: Object, container: Object) -> str:
         held = ", ".join(key for key in volume if key != "name") or "nothing"
         seen = f"deployment/{CENTRAL}: {DATABASES_AT} is {held}, not a directory of the node"
         raise Refused(seen, why=ONLY, todo="nothing here can help with this mode")
+    mounts = (mount for mount in container["volumeMounts"] if mount.get("mountPath", "").rstrip("/") == DATABASES_AT)
+    if any(mount.get("subPath") or mount.get("subPathExpr") for mount in mounts):
+        seen = f"deployment/{CENTRAL} mounts {DATABASES_AT} with a subPath"
+        todo = "put the full directory in the volume's hostPath, and remove the subPath"
+        raise Refused(seen, why=f"ovnswap would look for the database files in {path}", todo=todo)
     return str(path)
 
 

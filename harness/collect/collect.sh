@@ -214,7 +214,7 @@ function strings(line, renaming,  part, n, i, key, inside, out, one, names, m) {
       else if (one ~ /^(labels|nodeSelector)$/) inside = 1
     } else if (renaming) one = key == "image" ? "kube-ovn" release(one) : swap(one)
     else if (key == "nodeName" || (key == "name" && part[4] == "Node")) note(one, "node")
-    else if (key == "path") for (m = split(one, names, "/"); m; m--) note(names[m], "name")
+    else if (key ~ /^(path|subPath|subPathExpr)$/) for (m = split(one, names, "/"); m; m--) note(names[m], "name")
     else if (inside ? key !~ /hash$/ : key ~ /^(name|namespace|key|values)$/ && (part[4] != "Pod" || part[i + 2] != "namespace"))
       note(one, "name")
     out = out "\"" one "\"" part[i + 1]
@@ -286,7 +286,8 @@ collect() { # prints the file
     requiredDuringSchedulingIgnoredDuringExecution nodeSelectorTerms matchExpressions key operator values
     volumeMounts mountPath volumes hostPath path observedGeneration updatedReplicas readyReplicas availableReplicas
     desiredNumberScheduled currentNumberScheduled updatedNumberScheduled numberReady numberAvailable
-    ovnswap/previous-min-ready-seconds ovnswap/previous-replicas" \
+    ovnswap/previous-min-ready-seconds ovnswap/previous-replicas progressDeadlineSeconds readinessProbe podAntiAffinity
+    ports hostPort ownerReferences controller deletionTimestamp subPath subPathExpr" \
     -n "$namespace" "$kinds")
   printf '%s\n' "$workloads"
 
