@@ -21,7 +21,10 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from harness.lab import Lab
+from harness.report import scenario_runs
 from harness.report.ran_on import BACKENDS, Count, summary_line
+from harness.report.scenario_summary import format_summary
+from harness.util.hypothesis_settings import adapt_to_clusters
 
 if TYPE_CHECKING:
     from harness.cluster.client_history import History
@@ -57,6 +60,9 @@ class Options:
 
 OPTIONS = pytest.StashKey[Options]()
 LEFT_OUT = pytest.StashKey[str]()
+RUN_LOG = pytest.StashKey[scenario_runs.RunLog]()
+RUN_LOG_ATTRIBUTE = "ovn_run_log"
+"""The attribute of a test report that carries the test's run log, also from an xdist worker to the controller."""
 
 
 # -- options --------------------------------------------------------------------------------------------------------
@@ -148,6 +154,23 @@ def backend_names(values: Iterable[str], option: str) -> tuple[str, ...]:
 # -- which test runs where ------------------------------------------------------------------------------------------
 
 
+@pytest.hookimpl(tryfirst=True)
+def pytest_sessionstart(session: pytest.Session) -> None:
+    """Fail if none of the selected backends can run, because skipping every scenario would look like a success."""
+    config, options = session.config, session.config.stash[OPTIONS]
+    if "sim" in options.backends or hasattr(config, "workerinput") or config.getoption("collectonly"):
+        return
+    if set(options.backends) <= set(options.required):
+        return  # Each scenario then fails separately, and appears in the reports.
+    from harness import executors
+
+    reasons = {backend: executors.unavailable(backend) for backend in options.backends}
+    if all(reasons.values()):
+        lines = [f"  {backend}: {need}" for backend, reason in reasons.items() for need in str(reason).split("; ")]
+        message = ["none of the selected backends can run here", *lines, "or use the simulator: --ovn-backend sim"]
+        pytest.exit("\n".join(message), returncode=pytest.ExitCode.TESTS_FAILED)
+
+
 def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
     if "ovn_backend" not in metafunc.fixturenames:
         return
@@ -171,6 +194,8 @@ def pytest_itemcollected(item: pytest.Item) -> None:
     backend = backend_of(item)
     if backend is None:
         return
+    if isinstance(item, pytest.Function):
+        adapt_to_clusters(item.function)
     if backend == "ovsdb":
         item.add_marker("real_ovsdb")
     item.user_properties.append(("ovn.backend", backend))
@@ -226,6 +251,13 @@ def pytest_runtest_setup(item: pytest.Item) -> None:
     if backend in item.config.stash[OPTIONS].required:
         pytest.fail(f"backend {backend} is required, but can't run here: {reason}", pytrace=False)
     pytest.skip(f"backend {backend} can't run here: {reason}")
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_runtest_call(item: pytest.Item) -> Generator[None, None, None]:
+    item.stash[RUN_LOG] = scenario_runs.RunLog()
+    with scenario_runs.collect(item.stash[RUN_LOG]):
+        return (yield)
 
 
 # -- fixtures -------------------------------------------------------------------------------------------------------
@@ -311,6 +343,8 @@ def pytest_runtest_makereport(
     item: pytest.Item, call: pytest.CallInfo[None]
 ) -> Generator[None, pytest.TestReport, pytest.TestReport]:
     report = yield
+    if call.when == "call" and backend_of(item) and RUN_LOG in item.stash:
+        setattr(report, RUN_LOG_ATTRIBUTE, item.stash[RUN_LOG].to_data())
     if report.failed and (backend_of(item) or uses_seed(item)):
         lines = [f"backend: {backend_of(item)}"] if backend_of(item) else []
         lines += [f"seed: {seed_of(item)}"] if uses_seed(item) else []
@@ -343,6 +377,7 @@ class Tally:
         self._options = options
         self._scenarios: dict[str, dict[str, Any]] = {}
         self._kept: list[str] = []
+        self._run_log = scenario_runs.RunLog()
         self._seen = options.asked
         self.counts = {name: Count(required=name in options.required) for name in BACKENDS}
         for name in options.backends:
@@ -354,6 +389,8 @@ class Tally:
         if not isinstance(backend, str):
             return
         self._seen = True
+        if hasattr(report, RUN_LOG_ATTRIBUTE):
+            self._run_log.extend(getattr(report, RUN_LOG_ATTRIBUTE))
         count = self.counts[backend]
         count.reason = count.reason or str(properties.get("ovn.unavailable", ""))
         if report.when == "call" and (not report.skipped or hasattr(report, "wasxfail")):
@@ -375,6 +412,10 @@ class Tally:
             session.exitstatus = pytest.ExitCode.TESTS_FAILED
 
     def pytest_terminal_summary(self, terminalreporter: pytest.TerminalReporter) -> None:
+        for title, lines in format_summary(self._run_log).items():
+            terminalreporter.write_sep("-", title)
+            for line in lines:
+                terminalreporter.write_line(line)
         for where in self._kept:
             terminalreporter.write_line(f"kept: {where}")
         left_out = terminalreporter.config.stash.get(LEFT_OUT, "")

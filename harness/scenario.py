@@ -1,6 +1,6 @@
-"""What a scenario needs: choose a node by its role, run a plan while a client writes, and judge the end.
+"""The API for writing scenarios: choose a node by its role, run a plan while a client writes, and check the outcome.
 
-``ovnswap init`` writes a first scenario that uses it.
+See ``scenarios/README.md`` for a guide. ``ovnswap init`` writes a first scenario that uses this module.
 """
 
 from __future__ import annotations
@@ -9,62 +9,117 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import TypeVar
 
-from harness.cluster import DATABASES, ClusterView, Database, health
+from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, health
 from harness.cluster.client_history import History
-from harness.cluster.faults import Fault, FaultKind
+from harness.cluster.faults import Fault, FaultKind, FaultPlan
 from harness.cluster.spec import ClusterSpec
-from harness.executor import LabExecutor
+from harness.errors import NothingToDo
+from harness.executor import Capability, LabExecutor
 from harness.invariants import CATALOGUE, EndState, Monitor, Property, Violation
 from harness.procedures.plan import Plan
-from harness.runner import Pace, RunResult
-from harness.runner.session import JudgedSession
+from harness.report.scenario_runs import Conditions, ExcusedViolation, RunMetrics, current_log
+from harness.runner import Pace, Progress, RunResult
+from harness.runner.session import Attempt, JudgedSession
 
 FORMS_WITHIN = 300.0
-"""Cluster seconds that a cluster gets to be in order again after a scenario has prepared it or injected a fault."""
+"""Cluster seconds allowed for a cluster to become healthy after a scenario has prepared it or injected a fault."""
 
 NORTHD_WITHIN = 900.0
-"""Cluster seconds until rows get from nb to sb again after leaderships have moved: ovn-northd tries one server after
-another, with pauses of up to eight real seconds, which no scale shortens."""
+"""Cluster seconds allowed for rows to reach sb again after a leadership change. ovn-northd tries the servers in turn
+and pauses for up to eight real seconds, which the time scale does not shorten."""
 
 CAREFUL = Pace(between=15.0)
-"""Pace of a careful reader: 15 s between steps are enough for Kubernetes to notice the kicked pod before the
-scale-down."""
+"""The pace of a careful operator. After 15 s, Kubernetes has noticed that a kicked server's pod is not Ready."""
+
+MAX_RESUMES = 3
+"""The number of times that :func:`swap_with_faults` resumes a run that has stopped."""
+
+RESUME_DELAY = 120.0
+"""Cluster seconds before a stopped run is resumed, so that Kubernetes and Raft have reacted to the fault."""
+
+CLOCK_RESOLUTION = 1e-6
+"""The shortest sleep, in cluster seconds, that advances the simulator's clock."""
+
+REPLICATION_DELAY = 5.0
+"""Cluster seconds for the last acknowledged write to reach every follower. Heartbeats are under 2 s apart."""
 
 Maker = Callable[..., LabExecutor]
 T = TypeVar("T")
 
 
 @dataclass(frozen=True, slots=True)
+class QuorumLoss:
+    """The start of a period in which fewer than a majority of a database's voters were running.
+
+    ``at`` is in cluster seconds, and ``step`` is the number of the most recently started step, counted from 1.
+    """
+
+    database: Database
+    at: float
+    step: int
+    step_title: str
+    running: int
+    voters: int
+
+    def __str__(self) -> str:
+        return (
+            f"{self.database} lost quorum at {self.at:.0f} s, in step {self.step} ({self.step_title}): "
+            f"{self.running} of {self.voters} voters were running"
+        )
+
+
+@dataclass(frozen=True, slots=True)
 class Outcome:
-    """A finished run: the runner's reports, the client's history, the end state, and what was observed during the
-    run."""
+    """A finished run: the result of each step, the client's history, the end state and the observations on the way.
+
+    ``worst_margin`` is the lowest number of further server failures that a database could have survived. It is
+    negative if a database lost quorum, and ``quorum_losses`` then lists each loss.
+    """
 
     result: RunResult
     history: History
     end: EndState
     worst_margin: int
     monitor: Monitor
+    quorum_losses: tuple[QuorumLoss, ...] = ()
 
     def stall(self, database: Database = Database.NB) -> float:
+        """Return the longest time, in cluster seconds, for which ``database`` acknowledged no write."""
         return self.history.longest_stall(database)
 
 
 class Session(JudgedSession):
-    """Looks at the cluster also while the operator reads, and expects nothing of nodes that are down already."""
+    """A monitored executor that also polls the cluster between steps. Nodes that are already down count as faulty."""
 
     def __init__(self, executor: LabExecutor, plan: Plan, own: Sequence[type[Property]] = ()) -> None:
         super().__init__(executor, self._note, plan, own=own)
         self.worst = 99
+        self.quorum_losses: list[QuorumLoss] = []
+        self._margins: Mapping[str, int] = {}
+        self._step = 0, "before the first step"
         self.begin(before := executor.view())
-        self.monitor.world.excused_until = -1.0  # margins are judged here
+        self.monitor.world.excused_until = -1.0  # Unlike a production run, a scenario knows every fault.
         self.monitor.world.forgiven = frozenset(node.address for node in before.nodes if not node.ready)
 
+    def note_progress(self, progress: Progress) -> None:
+        """Remember the current step, so that a quorum loss can name it."""
+        self._step = progress.number, progress.step.title
+
     def _note(self, margins: Mapping[str, int]) -> None:
+        view = self.observer.last
+        assert view is not None, "margins are reported after each poll"
+        for name, margin in margins.items():
+            if margin < 0 <= self._margins.get(name, 0):
+                database = Database(name)
+                voters = health.member_hosts(view, database)
+                running = health.running_hosts(view, database).intersection(voters)
+                self.quorum_losses.append(QuorumLoss(database, view.at, *self._step, len(running), len(voters)))
+        self._margins = margins
         self.worst = min([self.worst, *margins.values()])
 
     def sleep(self, seconds: float) -> None:
         until = self.now() + seconds
-        while (left := until - self.now()) > 0:
+        while (left := until - self.now()) >= CLOCK_RESOLUTION:
             super().sleep(min(left, self.timing.poll))
             self.view()
 
@@ -77,33 +132,119 @@ def swap(
     settle: bool = True,
     own: Sequence[type[Property]] = (),
 ) -> Outcome:
-    """Run ``plan`` while a client writes, let the cluster settle, and look at the end state. ``own`` are properties
-    that :func:`assert_end` is to judge besides ovnswap's.
+    """Run ``plan`` while a client writes, wait until the cluster is healthy, and return the outcome.
 
-    The plan begins when the client has seen a row arrive in sb. Errors of the runner are raised after the client was
-    stopped.
+    The plan starts once the client has seen a row arrive in sb. ``own`` lists your own properties, which
+    :func:`assert_end` checks in addition to the built-in ones. If the run stops, the runner's error is raised.
     """
     session = Session(executor, plan, own)
+    return _observe(session, plan, lambda: session.attempt(plan, pace=pace, watch=session.note_progress), settle)
+
+
+def swap_with_faults(
+    executor: LabExecutor,
+    create_plan: Callable[[ClusterView], Plan],
+    faults: FaultPlan,
+    *,
+    from_step: int = 1,
+    own: Sequence[type[Property]] = (),
+) -> Outcome:
+    """Run a procedure as :func:`swap` does, and inject ``faults``, timed from the start of step ``from_step``.
+
+    A procedure may stop because of a fault. It is then resumed as ``ovnswap resume`` would do it: ``create_plan`` is
+    called again with the current state of the cluster. The runner's error is raised if the run still stops after
+    ``MAX_RESUMES`` tries. ``faults`` must end each lasting fault, because the cluster has to become healthy again.
+    """
+    view = executor.view()
+    plan = create_plan(view)
+    if not 1 <= from_step <= len(plan.steps):
+        raise ValueError(f"from_step must be between 1 and {len(plan.steps)}, the length of the plan, not {from_step}")
+    session = Session(executor, plan, own)
+    faulty = {name for timed in faults.faults for name in timed.fault.nodes}
+    last_fault_at: float | None = None
+
+    def arm_faults(progress: Progress) -> None:
+        nonlocal last_fault_at
+        session.note_progress(progress)
+        if last_fault_at is None and progress.number == from_step:
+            last_fault_at = executor.now() + max((timed.after for timed in faults.faults), default=0.0)
+            session.monitor.world.forgiven |= {node.address for node in view.nodes if node.name in faulty}
+            executor.arm(faults)
+
+    def run_and_resume() -> Attempt:
+        attempt = session.attempt(plan, watch=arm_faults)
+        if last_fault_at is None:  # The run stopped before any fault, so resuming it would hide a bug.
+            return attempt
+        for _ in range(MAX_RESUMES):
+            if attempt.error is None:
+                break
+            session.ended(attempt.how, attempt.reason)
+            session.sleep(max(RESUME_DELAY, last_fault_at - executor.now()))
+            try:
+                remaining = create_plan(executor.view())
+            except NothingToDo:
+                remaining = replace(plan, steps=())
+            attempt = session.attempt(remaining, watch=session.note_progress)
+        if attempt.error is None:  # A fault near the end outlasts the plan.
+            session.sleep(last_fault_at + executor.timing.poll - executor.now())
+            session.wait(lambda: _is_central_ready(session.view()), FORMS_WITHIN, "all ovn-central pods to be Ready")
+        return attempt
+
+    return _observe(session, plan, run_and_resume, settle=True)
+
+
+def _observe(session: Session, plan: Plan, run: Callable[[], Attempt], settle: bool) -> Outcome:
+    """Call ``run`` while a client writes, collect the outcome, and record it for pytest's summary."""
+    executor = session.inner
+    earlier_faults = _count_faults(executor)
     client = executor.client()
     client.start()
     try:
         executor.wait(lambda: client.history().acknowledged(Database.SB), NORTHD_WITHIN, "a row of northd's in sb")
-        attempt = session.attempt(plan, pace=pace)
+        attempt = run()
         if attempt.error is not None:
             raise attempt.error
         assert attempt.result is not None
         session.ended(attempt.how)
         if settle:
-            in_order(executor)
+            in_order(session)  # A rollout that outlasts the plan can still cause quorum loss, so keep monitoring.
     finally:
         history = client.stop()
+    if settle:
+        session.sleep(REPLICATION_DELAY)
     end = replace(look(executor, plan, history), before=session.before)
     session.observer.look(end.view)
-    return Outcome(attempt.result, history, end, session.worst, session.monitor)
+    conditions = _classify(session, had_faults=_count_faults(executor) > earlier_faults)
+    stall = max(history.longest_stall(database) for database in DATABASES)
+    current_log().runs.append(RunMetrics(executor.name, _label(plan), conditions.value, session.worst, stall))
+    return Outcome(attempt.result, history, end, session.worst, session.monitor, tuple(session.quorum_losses))
+
+
+def _is_central_ready(view: ClusterView) -> bool:
+    central = view.workload(CENTRAL)
+    return central is not None and sum(pod.ready for pod in view.pods_of(CENTRAL) if pod.active) >= central.replicas
+
+
+def _count_faults(executor: LabExecutor) -> int:
+    """Count the injected faults that had an effect."""
+    return sum(had_effect for _, _, had_effect in executor.fired()) if Capability.FAULTS in executor.capabilities else 0
+
+
+def _classify(session: Session, *, had_faults: bool) -> Conditions:
+    assert session.before is not None
+    if any(session.before.leader(database) is None for database in DATABASES):
+        return Conditions.NO_QUORUM
+    if session.monitor.world.waived:
+        return Conditions.STALL_ACCEPTED
+    return Conditions.FAULTS if had_faults else Conditions.NO_FAULTS
+
+
+def _label(plan: Plan) -> str:
+    return f"{plan.procedure} {plan.verb}"
 
 
 def look(executor: LabExecutor, plan: Plan, history: History | None) -> EndState:
-    """The end state for :func:`assert_end`."""
+    """Read the end state that :func:`assert_end` checks."""
     view = executor.view()
     expected = expected_addresses(view, plan)
     rows = {
@@ -118,37 +259,59 @@ def look(executor: LabExecutor, plan: Plan, history: History | None) -> EndState
 
 
 def expected_addresses(view: ClusterView, plan: Plan) -> frozenset[str]:
-    """Addresses that should be members after ``plan``: the ones in NODE_IPS, which the plan has set."""
+    """Return the addresses that should be members after ``plan``, which are those in NODE_IPS."""
     central = view.workload("ovn-central")
-    assert central is not None, "the cluster has an ovn-central"
+    assert central is not None, "the Deployment ovn-central was not found"
     listed = frozenset(central.env["NODE_IPS"].split(","))
     if plan.old is not None:
-        assert plan.old.address not in listed, "the leaver is still listed"
+        assert plan.old.address not in listed, "the old node is still in NODE_IPS"
     if plan.new is not None:
-        assert plan.new.address in listed, "the newcomer is not listed"
+        assert plan.new.address in listed, "the new node is not in NODE_IPS"
     return listed
 
 
+def excused(outcome: Outcome) -> list[Violation]:
+    """Return the violations that :func:`assert_end` ignores.
+
+    Kube-OVN's documented procedure is known to lose quorum. While it runs, it is only held to Raft's safety properties
+    (the IDs that start with S) and to your own properties. Nothing is excused in its end state, or for any other
+    procedure.
+    """
+    if outcome.result.plan.procedure != "documented":
+        return []
+    excused_ids = {one.id for one in CATALOGUE if not one.id.startswith("S")}
+    return [violation for violation in outcome.monitor.violations if violation.invariant in excused_ids]
+
+
 def broken(outcome: Outcome) -> list[Violation]:
-    """Every property that the run broke. Of ovnswap's, the documented procedure is only held to raft's own and to its
-    end state."""
-    found = outcome.monitor.at_end(outcome.end)
-    page = outcome.result.plan.procedure == "documented"
-    forgiven = {one.id for one in CATALOGUE if not one.id.startswith("S")} if page else set()
-    return found + [v for v in outcome.monitor.violations if v.invariant not in forgiven]
+    """Return the violations in the end state and during the run, apart from the :func:`excused` ones."""
+    ignored = excused(outcome)
+    return outcome.monitor.at_end(outcome.end) + [one for one in outcome.monitor.violations if one not in ignored]
 
 
 def assert_end(outcome: Outcome) -> None:
-    """Assert that no property is broken and that the run changed something."""
+    """Assert that no property was violated, and that the client wrote enough to show it.
+
+    This does not assert that quorum was kept. It accepts a quorum loss in the documented procedure (see
+    :func:`excused`; pytest's summary lists these), after ``accept_stall``, and as the result of an injected fault. Use
+    :func:`assert_quorum_never_lost` for that.
+    """
+    first_messages = {violation.invariant: violation.text for violation in reversed(excused(outcome))}
+    current_log().excused += [ExcusedViolation(_label(outcome.result.plan), *item) for item in first_messages.items()]
     found = broken(outcome)
     assert not found, "\n".join(str(violation) for violation in found)
-    assert len(outcome.history.acknowledged(Database.NB)) > 10, "the client wrote too little to judge anything"
-    assert outcome.history.acknowledged(Database.SB), "nothing that northd made was seen in sb"
+    assert len(outcome.history.acknowledged(Database.NB)) > 10, "nb acknowledged too few writes to check anything"
+    assert outcome.history.acknowledged(Database.SB), "none of the client's rows reached sb through ovn-northd"
+
+
+def assert_quorum_never_lost(outcome: Outcome) -> None:
+    """Assert that a majority of the voters of nb and sb was running at every poll. No procedure or fault is excused."""
+    assert outcome.worst_margin >= 0, "\n".join(map(str, outcome.quorum_losses))
 
 
 def in_order(executor: LabExecutor, down: tuple[str, ...] = ()) -> None:
-    """Wait until both databases are in order on every member (hosts in ``down`` excepted)."""
-    reason = "both databases to be in order on every member"
+    """Wait until both databases are healthy on every member, apart from the addresses in ``down``."""
+    reason = "both databases to be healthy on every member"
     executor.wait(lambda: not health.all_problems(executor.view(), ignore=down), FORMS_WITHIN, reason)
 
 
@@ -156,7 +319,10 @@ ROLES = ("leads-nb", "leads-sb", "leads-both", "leads-neither", "first", "dead")
 
 
 def target(executor: LabExecutor, role: str) -> str:
-    """Arrange that some member has ``role``; returns its node's name."""
+    """Give a member one of the ``ROLES`` and return the name of its node.
+
+    ``first`` is the first address in NODE_IPS, as a follower. ``dead`` is a follower whose node is powered off.
+    """
     first, *_, last = labelled(executor)
     given_up = {"leads-nb": (Database.SB,), "leads-sb": (Database.NB,), "leads-both": (), "first": DATABASES}
     if role == "leads-both":
@@ -177,7 +343,7 @@ def labelled(executor: LabExecutor) -> tuple[str, ...]:
 
 
 def leader(executor: LabExecutor, database: Database) -> str:
-    """The node that leads ``database`` now (waits for one)."""
+    """Wait until ``database`` has a leader, and return the name of its node."""
 
     def led() -> str | None:
         pair = executor.view().leader(database)
@@ -189,7 +355,7 @@ def leader(executor: LabExecutor, database: Database) -> str:
 def move_away(executor: LabExecutor, database: Database, node: str) -> None:
     """Move the leadership of ``database`` away from ``node``."""
     if leader(executor, database) == node:
-        assert executor.move_leadership(database, node).ok, "a leader hands over when it is told to"
+        assert executor.move_leadership(database, node).ok, "the leader refused to transfer leadership"
         executor.wait(
             lambda: leader(executor, database) != node, FORMS_WITHIN, f"{database} leadership to leave {node}"
         )
@@ -197,10 +363,10 @@ def move_away(executor: LabExecutor, database: Database, node: str) -> None:
 
 
 def lose(executor: LabExecutor, name: str) -> None:
-    """Take the node's power and wait until Kubernetes and raft have noticed."""
+    """Power the node off, and wait until Kubernetes and Raft have noticed."""
     node = executor.view().node(name)
-    assert node is not None, f"there is a node {name}"
-    assert executor.inject(Fault(FaultKind.NODE_DOWN, (name,))), "the node was up"
+    assert node is not None, f"node {name} was not found"
+    assert executor.inject(Fault(FaultKind.NODE_DOWN, (name,))), f"node {name} was already down"
 
     def noticed() -> bool:
         lost = executor.view().node(name)
@@ -211,5 +377,5 @@ def lose(executor: LabExecutor, name: str) -> None:
 
 
 def cluster(make: Maker, members: int, spares: int = 0, **options: object) -> LabExecutor:
-    """A lab cluster of ``members`` ovn-central nodes."""
+    """Create a cluster with the ``ovn`` fixture. ``options`` are further fields of :class:`ClusterSpec`."""
     return make(ClusterSpec(members=members, spares=spares, **options))  # type: ignore[arg-type]

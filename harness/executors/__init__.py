@@ -35,11 +35,9 @@ def unavailable(backend: str) -> str | None:
         found = importlib.util.find_spec("kubernetes") is not None
         return None if found else f"the package kubernetes is not installed: {extras.install('kube')}"
     if backend == "kind":
-        if importlib.util.find_spec("kubernetes") is None:
-            return f"the package kubernetes is not installed: {extras.install('kind')}"
-        from harness.executors.kind import executor
+        from harness.executors.kind import requirements
 
-        return executor.missing()
+        return requirements.missing()
     known = LAB_BACKENDS + CLUSTER_BACKENDS
     raise BadInput(f"unknown backend {backend!r}", todo=f"choose from {', '.join(known)}")
 

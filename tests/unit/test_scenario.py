@@ -3,15 +3,18 @@
 from __future__ import annotations
 
 from contextlib import closing
+from dataclasses import replace
 
 import pytest
 from support_cli import LEAVER
 
-from harness import executors, scenario
+from harness import executors, scenario, steps
 from harness.cluster import ClusterView
+from harness.cluster.faults import Fault, FaultKind, FaultPlan, TimedFault
 from harness.cluster.spec import ClusterSpec
 from harness.invariants import Property
-from harness.procedures import guarded
+from harness.procedures import documented, guarded
+from harness.report.scenario_runs import Conditions, RunLog, collect
 
 
 class Stays(Property):
@@ -29,3 +32,50 @@ def test_rules_of_their_own_are_judged_too() -> None:
         outcome = scenario.swap(lab, guarded.remove(lab.view(), LEAVER), own=(Stays,))
     with pytest.raises(AssertionError, match=rf"^OURS-1: \d+ s: {LEAVER} has lost its label\n"):
         scenario.assert_end(outcome)
+
+
+def test_assert_end_logs_excused_quorum_loss_of_documented_procedure() -> None:
+    log = RunLog()
+    with closing(executors.create("sim", ClusterSpec())) as lab, collect(log):
+        outcome = scenario.swap(lab, documented.remove(lab.view(), LEAVER), pace=scenario.CAREFUL)
+        scenario.assert_end(outcome)
+    assert "P2" in {violation.invariant for violation in scenario.excused(outcome)}
+    assert ("documented remove", "P2") in [(one.procedure, one.property_id) for one in log.excused]
+    assert [(run.conditions, run.worst_margin) for run in log.runs] == [(Conditions.NO_FAULTS, -1)]
+    with pytest.raises(AssertionError):
+        scenario.assert_quorum_never_lost(outcome)
+
+
+def test_assert_quorum_never_lost_sees_rollout_that_outlasts_plan() -> None:
+    with closing(executors.create("sim", ClusterSpec())) as lab:
+        plan = documented.remove(lab.view(), LEAVER)
+        set_env = next(number for number, step in enumerate(plan.steps, 1) if isinstance(step, steps.SetEnv))
+        up_to_set_env = replace(plan, steps=plan.steps[:set_env])
+        outcome = scenario.swap(lab, up_to_set_env, pace=scenario.CAREFUL)
+    with pytest.raises(AssertionError):
+        scenario.assert_quorum_never_lost(outcome)
+
+
+def test_swap_with_faults_resumes_run_that_fault_has_stopped() -> None:
+    plans = []
+
+    def create_plan(view):
+        plans.append(guarded.remove(view, LEAVER))
+        return plans[-1]
+
+    node = ("kube-ovn-control-plane2",)
+    outage = FaultPlan(
+        (TimedFault(0, Fault(FaultKind.NODE_DOWN, node)), TimedFault(700, Fault(FaultKind.NODE_UP, node)))
+    )
+    log = RunLog()
+    with closing(executors.create("sim", ClusterSpec())) as lab, collect(log):
+        outcome = scenario.swap_with_faults(lab, create_plan, outage, from_step=6)
+    assert len(plans) == 2
+    scenario.assert_end(outcome)
+    assert [run.conditions for run in log.runs] == [Conditions.FAULTS]
+
+
+@pytest.mark.parametrize("step", [0, 99])
+def test_swap_with_faults_rejects_step_outside_plan(step: int) -> None:
+    with closing(executors.create("sim", ClusterSpec())) as lab, pytest.raises(ValueError, match="from_step"):
+        scenario.swap_with_faults(lab, lambda view: guarded.remove(view, LEAVER), FaultPlan(), from_step=step)

@@ -7,7 +7,6 @@ outlives executors: pytest-kind's fixture in the checkout's ``conftest.py``, or 
 from __future__ import annotations
 
 import functools
-import importlib.util
 import os
 import shutil
 import socket
@@ -28,7 +27,8 @@ from harness.cluster.recording import Letter
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput, OvnswapError
 from harness.executor import Capability, Reply, Timing
-from harness.executors.kind.faults import FAULTS, KindFaults, docker
+from harness.executors.kind.faults import FAULTS, KindFaults
+from harness.executors.kind.requirements import LAB, ROOT
 from harness.executors.kube import discovery, pod_exec
 from harness.executors.kube.api import Api
 from harness.executors.kube.api import connect as read_kubeconfig
@@ -38,12 +38,9 @@ from harness.executors.ovsdb.client import ProcessClient
 from harness.executors.ovsdb.clock import RealClock
 from harness.executors.ovsdb.jsonrpc import all_markers
 from harness.steps import CONTROLLER
-from harness.util import extras
 
 T = TypeVar("T")
 
-ROOT = Path(__file__).resolve().parents[3]
-LAB = ROOT / "ci" / "lab.sh"
 DEFAULT_NAME = "ovnswap-lab"
 INSTALL = "LAB_INSTALL"
 """The variable that says how ovn-central gets into the cluster: ``lab`` or ``kube-ovn``; ``--ovn-install`` sets it."""
@@ -64,20 +61,6 @@ BEAT = 1.0
 """Seconds between two measurements of how late this machine's own timers are."""
 
 OVS_APP = "ovs"
-
-
-def missing() -> str | None:
-    """Why no kind cluster can be used here, with what helps; None if one can."""
-    for module, package in (("kubernetes", "kubernetes"), ("pytest_kind", "pytest-kind")):
-        if importlib.util.find_spec(module) is None:
-            return f"the package {package} is not installed: {extras.install('kind')}"
-    if not LAB.exists():
-        return "ci/lab.sh is not here: run it from a checkout"
-    if shutil.which("docker") is None:
-        return "docker not found: sudo apt-get install docker.io"
-    if docker("info", "--format", "{{.ServerVersion}}").returncode != 0:
-        return "Docker does not answer: start it, or ci/lab.sh up"
-    return None
 
 
 def name() -> str:

@@ -1,0 +1,41 @@
+"""Checks that this machine has everything that the kind backend needs. Imports none of those dependencies."""
+
+from __future__ import annotations
+
+import importlib.util
+import shutil
+import subprocess
+from pathlib import Path
+
+from harness.util import extras
+
+ROOT = Path(__file__).resolve().parents[3]
+LAB = ROOT / "ci" / "lab.sh"
+PACKAGES = {"kubernetes": "kubernetes", "pytest_kind": "pytest-kind"}
+DOCKER_TIMEOUT = 30
+
+
+def missing() -> str | None:
+    """Return every unmet requirement with its fix, separated by semicolons, or None if the backend can run."""
+    problems = []
+    if packages := [package for module, package in PACKAGES.items() if importlib.util.find_spec(module) is None]:
+        problems.append(f"Python packages not installed ({', '.join(packages)}): {extras.install('kind')}")
+    if not LAB.exists():
+        problems.append("ci/lab.sh not found: run pytest in a clone of the ovnswap repository")
+    if shutil.which("docker") is None:
+        problems.append("docker not found: sudo apt-get install docker.io")
+    elif not _is_docker_running():
+        problems.append("the Docker daemon is not running: start it, or run ci/lab.sh up")
+    # ci/lab.sh can install kind itself, so kind's absence only matters to a user who has to prepare the machine anyway.
+    if problems and shutil.which("kind") is None:
+        problems.append("kind not found: see https://kind.sigs.k8s.io/docs/user/quick-start/#installation")
+    return "; ".join(problems) or None
+
+
+def _is_docker_running() -> bool:
+    try:
+        return (
+            subprocess.run(["docker", "info"], capture_output=True, timeout=DOCKER_TIMEOUT, check=False).returncode == 0
+        )
+    except (OSError, subprocess.TimeoutExpired):
+        return False

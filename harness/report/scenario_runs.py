@@ -1,0 +1,78 @@
+"""Measurements of the procedure runs in a scenario, collected for pytest's terminal summary.
+
+:mod:`harness.scenario` records them and the pytest plugin collects them. This module imports neither, so loading the
+plugin stays cheap.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import contextmanager
+from contextvars import ContextVar
+from dataclasses import asdict, dataclass, field
+from enum import StrEnum
+from typing import Any
+
+
+class Conditions(StrEnum):
+    """The circumstances of a run. Only runs with the same conditions have comparable measurements."""
+
+    NO_FAULTS = "no faults"
+    FAULTS = "faults injected"
+    STALL_ACCEPTED = "--accept-stall"
+    NO_QUORUM = "no quorum at start"
+
+
+@dataclass(frozen=True, slots=True)
+class RunMetrics:
+    """The lowest quorum margin and the longest write stall of one run, across both databases."""
+
+    backend: str
+    procedure: str
+    conditions: str
+    worst_margin: int
+    longest_stall: float
+
+
+@dataclass(frozen=True, slots=True)
+class ExcusedViolation:
+    """A violated property that ``assert_end`` did not count as a failure, with the first message for it."""
+
+    procedure: str
+    property_id: str
+    message: str
+
+
+@dataclass(slots=True)
+class RunLog:
+    """The runs and excused violations of one or more tests."""
+
+    runs: list[RunMetrics] = field(default_factory=list)
+    excused: list[ExcusedViolation] = field(default_factory=list)
+
+    def to_data(self) -> dict[str, Any]:
+        """Return plain values that pytest-xdist can send from a worker to the controller."""
+        return asdict(self)
+
+    def extend(self, data: dict[str, Any]) -> None:
+        """Add the entries of a log that was serialized with :meth:`to_data`."""
+        self.runs += [RunMetrics(**run) for run in data["runs"]]
+        self.excused += [ExcusedViolation(**violation) for violation in data["excused"]]
+
+
+_CURRENT: ContextVar[RunLog | None] = ContextVar("ovnswap_run_log", default=None)
+
+
+@contextmanager
+def collect(log: RunLog) -> Iterator[None]:
+    """Make ``log`` the current log inside the block."""
+    token = _CURRENT.set(log)
+    try:
+        yield
+    finally:
+        _CURRENT.reset(token)
+
+
+def current_log() -> RunLog:
+    """Return the log of the running test. Outside pytest, return a new log, so that nothing accumulates."""
+    return _CURRENT.get() or RunLog()

@@ -1,0 +1,52 @@
+"""Formats the table of procedure runs that pytest prints after a session."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Sequence
+
+from harness.report.scenario_runs import Conditions, ExcusedViolation, RunLog, RunMetrics
+
+HEADINGS = ("procedure", "conditions", "examples", "worst quorum margin", "longest write stall")
+TEXT_COLUMNS = 2
+LEGEND = "quorum margin: how many more servers could fail; below 0, a database had no quorum"
+
+
+def format_summary(log: RunLog) -> dict[str, list[str]]:
+    """Return the lines of each section of the summary, by title. There is one table for each backend."""
+    sections = {
+        f"procedures on {backend}": [*_format_table([run for run in log.runs if run.backend == backend]), LEGEND]
+        for backend in sorted({run.backend for run in log.runs})
+    }
+    if log.excused:
+        sections["violations excused by assert_end"] = _format_excused(log.excused)
+    return sections
+
+
+def _format_table(runs: Sequence[RunMetrics]) -> list[str]:
+    groups: dict[tuple[str, str], list[RunMetrics]] = defaultdict(list)
+    for run in sorted(runs, key=lambda run: (list(Conditions).index(Conditions(run.conditions)), run.procedure)):
+        groups[run.procedure, run.conditions].append(run)
+    rows: list[Sequence[str]] = [HEADINGS]
+    for key, group in groups.items():
+        margin, stall = min(run.worst_margin for run in group), max(run.longest_stall for run in group)
+        rows.append((*key, str(len(group)), str(margin), f"{stall:.1f} s"))
+    widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
+    return [
+        "  ".join(
+            cell.ljust(width) if index < TEXT_COLUMNS else cell.rjust(width)
+            for index, (cell, width) in enumerate(zip(row, widths, strict=True))
+        )
+        for row in rows
+    ]
+
+
+def _format_excused(violations: Sequence[ExcusedViolation]) -> list[str]:
+    messages: dict[tuple[str, str], list[str]] = defaultdict(list)
+    for violation in violations:
+        messages[violation.procedure, violation.property_id].append(violation.message)
+    lines = [
+        f"{procedure}: {property_id} in {len(found)} run{'s' * (len(found) != 1)}, for example: {min(found)}"
+        for (procedure, property_id), found in sorted(messages.items())
+    ]
+    return [*lines, "to fail on quorum loss, also call scenario.assert_quorum_never_lost"]
