@@ -1,28 +1,35 @@
-# Every pull request that changes a runbook: a verdict, annotations at its lines, a summary.
-# It works in .github/workflows/ of your repository, with ci/gate.sh in ci/; `ovnswap init` writes both.
-# RUNBOOKS: where yours are. Each changed one is gated, against what it was on the branch that it goes to.
-name: gate
-on:
-  pull_request:
-    paths: ["runbooks/**"]
+# On every pull request, run your scenarios and gate each changed runbook, saved plan and Python procedure.
+# `ovnswap init` writes this file to .github/workflows/, and the script that it calls to ci/gate.sh.
+# Set OVNSWAP to the source from which you install ovnswap, and RUNBOOKS to the directory that is gated.
+name: ovnswap
+on: [pull_request]
 permissions: {contents: read}
-env: {RUNBOOKS: runbooks, OVNSWAP: "git+https://example.org/ovnswap.git"} # where you have it from
+env: {RUNBOOKS: runbooks, OVNSWAP: "git+https://example.org/ovnswap.git"}
 jobs:
+  scenarios:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v7
+      - uses: actions/setup-python@v7
+        with: {python-version: "3.12"}
+      - run: pip install "ovnswap @ $OVNSWAP" pytest hypothesis
+      # `python -m` adds the repository's root to the import path, so scenarios can import your own procedures.
+      - run: python -m pytest scenarios/
   gate:
     runs-on: ubuntu-24.04
     timeout-minutes: 60
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with: {fetch-depth: 0}
-      - uses: actions/setup-python@v5
+      - uses: actions/setup-python@v7
         with: {python-version: "3.12"}
-      # bubblewrap is the sandbox in which programs run (--sandbox demands it); Ubuntu lets it make one only with this
-      # setting. For playbooks: pip install ansible, too.
+      # Scripts run in a bubblewrap sandbox, which Ubuntu only allows with this sysctl. Playbooks also need Ansible.
       - run: >-
           sudo apt-get update && sudo apt-get install -y --no-install-recommends bubblewrap openvswitch-common ovn-common
           ovn-central && sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
       - run: pip install "ovnswap[lab] @ $OVNSWAP"
       - run: ci/gate.sh "origin/$GITHUB_BASE_REF" "$RUNBOOKS" --time-budget 10m --at-least first-round --sandbox -o github
       - if: always()
-        uses: actions/upload-artifact@v4
+        uses: actions/upload-artifact@v7
         with: {name: gate, path: gate-report}

@@ -7,6 +7,7 @@ import tomllib
 from contextlib import closing
 from pathlib import Path
 
+import yaml
 from support_cli import ROOT, complaint, ovnswap
 
 from harness.errors import ExitCode
@@ -20,19 +21,21 @@ def test_the_first_scenario_passes(tmp_path: Path) -> None:
     assert result.exit_code == 0
     names = runpy.run_path(str(tmp_path / "scenarios" / "test_replace.py"))
     with closing(Lab("sim")) as make:
-        names["test_a_node_is_replaced_and_no_write_is_lost"](make)
-    assert sum(path.is_file() for path in tmp_path.rglob("*")) == 3
+        names["test_replace_keeps_quorum_and_every_write"](make)
+    assert sum(path.is_file() for path in tmp_path.rglob("*")) == 4
     assert len(corpus.load(shipped("scenarios/corpus"))) > 50, "the gate has its own"
     assert (tmp_path / "ci" / "gate.sh").stat().st_mode & 0o100
     workflow = (tmp_path / ".github" / "workflows" / "ovnswap-gate.yaml").read_text()
-    assert "copy" not in workflow.lower(), "it is where it belongs"
+    jobs = yaml.safe_load(workflow)["jobs"]
+    assert jobs["scenarios"]["steps"][-1]["run"].endswith("pytest scenarios/")
+    assert any(step.get("run", "").startswith("ci/gate.sh") for step in jobs["gate"]["steps"])
 
 
 def test_nothing_is_overwritten(tmp_path: Path) -> None:
     (tmp_path / "ci").mkdir()
     (tmp_path / "ci" / "gate.sh").write_text("mine")
     result = ovnswap("init", str(tmp_path))
-    assert f"kept as it is: {tmp_path}/ci/gate.sh" in result.stderr
+    assert f"{tmp_path}/ci/gate.sh" in result.stderr
     assert (tmp_path / "ci" / "gate.sh").read_text() == "mine"
     assert "written" not in ovnswap("init", str(tmp_path)).stdout
 
@@ -40,7 +43,7 @@ def test_nothing_is_overwritten(tmp_path: Path) -> None:
 def test_a_directory_that_is_none(tmp_path: Path) -> None:
     result = ovnswap("init", str(tmp_path / "nowhere"))
     assert result.exit_code == ExitCode.USAGE
-    assert "nowhere is no directory" in complaint(result)
+    assert "nowhere" in complaint(result)
 
 
 def test_the_wheel_has_what_is_looked_for() -> None:

@@ -1,0 +1,18 @@
+"""Replace an ovn-central node while a client writes.
+
+``pytest scenarios/`` runs this in the simulator. Add ``--ovn-backend ovsdb`` to use real ovsdb-server processes.
+"""
+
+from harness import scenario
+from harness.procedures import guarded
+
+
+def test_replace_keeps_quorum_and_every_write(ovn):
+    cluster = scenario.cluster(ovn, members=3, spares=1)
+    old_node = scenario.target(cluster, "leads-both")
+    new_node = cluster.view().nodes[-1].name
+
+    outcome = scenario.swap(cluster, guarded.replace(cluster.view(), old_node, new_node))
+
+    scenario.assert_quorum_never_lost(outcome)
+    scenario.assert_end(outcome)  # No acknowledged write was lost, and the cluster is healthy.
