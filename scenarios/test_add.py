@@ -18,7 +18,7 @@ def test_guarded_add_restarts_nobody_before_the_newcomer_votes(ovn: support.Make
     ovn_record(stall=outcome.stall(), worst_margin=outcome.worst_margin)
     support.assert_end(outcome)
     assert len(outcome.end.expected) == members + 1
-    assert outcome.worst_margin >= 0
+    support.assert_quorum_never_lost(outcome)
     assert outcome.stall() <= executor.timing.election
 
 

@@ -15,7 +15,7 @@ from harness.rehearsal.case import Case
 from harness.rehearsal.fault_catalogue import FAULTS
 from harness.rehearsal.single_run import Verdict
 
-pytestmark = [pytest.mark.ovn(backends=["sim"]), pytest.mark.sampled("any schedule", 5)]
+pytestmark = pytest.mark.ovn(backends=["sim"])
 
 NODES = ("crash", "restart", "node-loss", "partition", "one-way", "pause")
 HANDS = ("operator-dies", "operator-pauses", "lost-answer", "stale-view")

@@ -50,7 +50,6 @@ def test_a_known_failure(ovn_backend: str, name: str) -> None:
     ends_as_told(EVERYWHERE[name], ovn_backend)
 
 
-@pytest.mark.sampled("proofs", 4)
 @pytest.mark.parametrize("fields", PROOFS)
 def test_a_known_failure_of_the_rules(fields: dict) -> None:
     judged = tuple(Property(name) for name in fields["judged"])

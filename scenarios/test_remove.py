@@ -26,7 +26,7 @@ def test_guarded_remove_keeps_quorum_and_every_write(ovn: support.Maker, ovn_rec
     ovn_record(stall=outcome.stall(), worst_margin=outcome.worst_margin)
     support.assert_end(outcome)
     assert outcome.result.kicks == 2
-    assert outcome.worst_margin >= 0, "a majority was alive all along"
+    support.assert_quorum_never_lost(outcome)
     assert outcome.stall() <= executor.timing.election, "no write waited for more than one election"
 
 
@@ -37,7 +37,7 @@ def test_guarded_remove_of_a_dead_node_from_five(ovn: support.Maker, ovn_record)
     outcome = support.swap(executor, guarded.remove(executor.view(), node))
     ovn_record(stall=outcome.stall(), worst_margin=outcome.worst_margin)
     support.assert_end(outcome)
-    assert outcome.worst_margin >= 0
+    support.assert_quorum_never_lost(outcome)
     assert outcome.stall() <= executor.timing.election
 
 
@@ -85,4 +85,4 @@ def test_documented_remove_from_five_keeps_quorum(ovn: support.Maker, ovn_record
     outcome = support.swap(executor, documented.remove(executor.view(), node), pace=support.CAREFUL)
     ovn_record(stall=outcome.stall(), worst_margin=outcome.worst_margin)
     support.assert_end(outcome)
-    assert outcome.worst_margin >= 0
+    support.assert_quorum_never_lost(outcome)

@@ -20,5 +20,5 @@ def test_guarded_replace_keeps_quorum_and_every_write(ovn: support.Maker, ovn_re
     ovn_record(stall=outcome.stall(), worst_margin=outcome.worst_margin)
     support.assert_end(outcome)
     assert len(outcome.end.expected) == members
-    assert outcome.worst_margin >= 0
+    support.assert_quorum_never_lost(outcome)
     assert outcome.stall() <= executor.timing.election

@@ -150,7 +150,6 @@ def machine(ovn: Lab) -> type[Swaps]:
     return type("SwapsHere", (Swaps,), {"lab": ovn})
 
 
-@pytest.mark.sampled("any schedule", 5)
 def test_a_history_that_is_not_survived_is_found(machine: type[Swaps]) -> None:
     """Kube-OVN's start script founds a second cluster, or lets a ghost's rows go, when disks are wiped."""
     wiped = type("Wiped", (machine,), {"kinds": (FaultKind.WIPE, FaultKind.NODE_DOWN)})
@@ -159,6 +158,5 @@ def test_a_history_that_is_not_survived_is_found(machine: type[Swaps]) -> None:
         run_state_machine_as_test(wiped, settings=seeking)
 
 
-@pytest.mark.sampled("any schedule", 5)
 def test_any_history(machine: type[Swaps]) -> None:
     run_state_machine_as_test(machine, settings=settings(stateful_step_count=RULES))
