@@ -26,6 +26,7 @@ from harness.commands.plan_anew import plan_anew, require_rehearsal
 from harness.commands.run_options import Run
 from harness.commands.running import RunJournal, Target, record_of, reporter_of, run
 from harness.diagnosis import forbidding, plan_checks
+from harness.diagnosis.conditions import access
 from harness.errors import BadInput, ExitCode, Interrupted, OvnswapError, Refused, StoppedSafe
 from harness.executor import LabExecutor, Reply
 from harness.procedures.assumptions import check_assumptions
@@ -43,7 +44,17 @@ if TYPE_CHECKING:
     from harness.executors.kube.executor import KubernetesExecutor
     from harness.executors.kube.lease import Lock
 
-PASSING = ("LEADER", "MAJORITY", "PODS", "ALIVE", "Q-STRICT", "ROLLOUT", "leader-alone", "no-connection")
+PASSING = (
+    "LEADER",
+    "MAJORITY",
+    "PODS",
+    "ALIVE",
+    "Q-STRICT",
+    "ROLLOUT",
+    "leader-alone",
+    "no-connection",
+    access.EXEC_FAILED,
+)
 """Checks that refuse a plan for what may be over in a moment."""
 SETTLES_IN = 90.0
 """Seconds that a resumed run waits until the checks of :data:`PASSING` are over."""
@@ -146,12 +157,22 @@ class Session:
                 return view, made, control, helper_nodes(made, view, files) if is_probed and not made.refusals else []
             say("the cluster has changed meanwhile: the plan is made anew")
 
+    def _known_view(self, wanted: Wanted, deadline: float) -> ClusterView:
+        """Poll until the state is known or the deadline passes. Exec can fail briefly while pods restart."""
+        view = self.executor.view()
+        if (unknown := access.unknown_state(view, wanted.gone)) is not None and self.executor.now() < deadline:
+            say(f"waiting, for up to {deadline - self.executor.now():.0f} s: {unknown.seen} ({unknown.why})")
+        while access.unknown_state(view, wanted.gone) is not None and self.executor.now() < deadline:
+            self.executor.sleep(2.0)
+            view = self.executor.view()
+        return view
+
     def _planned(self, wanted: Wanted, saved: Plan | None, patience: float) -> tuple[ClusterView, Plan, Look]:
         deadline, told = self.executor.now() + patience, False
         while True:
             files = cache(self.executor.files)
             for _ in range(2):  # files are read after the look: with later writes they seem to be ahead of the leader
-                view = with_backups(self.executor.view(), self.lock.runs)
+                view = with_backups(self._known_view(wanted, deadline), self.lock.runs)
                 made = plan_anew(wanted, saved, view, files, self.executor.installation.uid)
                 if all(check.id != "LAST-COPY" for check in made.refusals):
                     break

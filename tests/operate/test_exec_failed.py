@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import math
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 from pathlib import Path
@@ -28,14 +29,14 @@ Blocker = Callable[..., Operators]
 
 @pytest.fixture
 def block_exec(lab: SimulatedExecutor, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Blocker:  # noqa: F811
-    """Return a function that makes every exec on the given nodes end with ``result``."""
+    """Return a function that makes every exec on the given nodes end with ``result`` for ``seconds``."""
 
-    def block(*nodes: str, result: ExecResult = DENIED) -> Operators:
+    def block(*nodes: str, result: ExecResult = DENIED, seconds: float = math.inf) -> Operators:
         operators = Operators(lab, tmp_path, monkeypatch)
-        run = pod_exec.Job
+        run, end = pod_exec.Job, lab.now() + seconds
 
         def job(api: Any, place: pod_exec.Place, command: Sequence[str], *rest: Any) -> Any:
-            is_blocked = lab.kube.pods[place.pod].node in nodes
+            is_blocked = lab.now() < end and lab.kube.pods[place.pod].node in nodes
             return SimpleNamespace(result=lambda: result) if is_blocked else run(api, place, command, *rest)
 
         for module in (pod_exec, ovsdb_commands):
@@ -113,3 +114,16 @@ def test_status_reports_unresponsive_servers_if_exec_shows_they_are_down(
     block_exec: Blocker, result: ExecResult
 ) -> None:
     assert [finding["id"] for finding in findings(block_exec(A, B, C, result=result))] == ["no-answer"]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("everywhere", [True, False])
+def test_resume_waits_until_exec_works_again(
+    lab: SimulatedExecutor,  # noqa: F811
+    block_exec: Blocker,
+    everywhere: bool,
+) -> None:
+    (follower,) = {A, B} - {lab.view().leader(database)[0] for database in DATABASES}
+    block_exec().killed_at("scale", "apply", "remove", C, "--yes", "--no-writes")
+    result = block_exec(*((A, B, C) if everywhere else (follower,)), seconds=20).type("resume", "--yes", "--no-writes")
+    assert result.exit_code == ExitCode.OK, result.output

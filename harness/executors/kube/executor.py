@@ -27,7 +27,7 @@ from harness.executors.kube.api import Api, Objects
 from harness.executors.kube.api import connect as _connect
 from harness.executors.kube.discovery import CENTRAL, Installation
 from harness.executors.kube.node_directory import Directories
-from harness.executors.kube.pod_exec import ExecResult, Place
+from harness.executors.kube.pod_exec import Place
 
 POLL = 2.0
 """Seconds between two looks of a wait."""
@@ -52,11 +52,6 @@ AGENT = "openvswitch"
 
 AGENT_IS_ASKED = 3
 """How often an ovn-controller is told something before that counts as failed."""
-
-
-def _report(node: str, database: Database, result: ExecResult) -> Report:
-    """Return the server's report, marked as a failed query if exec did not reach the server."""
-    return replace(ovsdb_commands.report(node, database, result), query_failed=result.query_failed)
 
 
 class KubernetesExecutor(ClusterExecutor):
@@ -196,7 +191,7 @@ class KubernetesExecutor(ClusterExecutor):
             elif not late:
                 self._answered_in = self.now() - began
             stands = result.unknown and self._rolling and asked in self._said
-            said[asked] = self._said[asked] if stands else _report(node, asked[1], result)
+            said[asked] = self._said[asked] if stands else ovsdb_commands.report(node, asked[1], result)
         self._said, self._silent = said, late & silent if self._rolling else late
         reports = tuple([said[asked] for asked in jobs])
         timers = [r.status.election_timer for r in reports if r.status is not None]
@@ -206,7 +201,7 @@ class KubernetesExecutor(ClusterExecutor):
     def status(self, database: Database, node: str) -> Report:
         if (place := self._place(node)) is None:
             return Report(node, database, None, f"no ovn-central container runs on {node}")
-        return _report(node, database, ovsdb_commands.ask(self.api, place, database).result())
+        return ovsdb_commands.report(node, database, ovsdb_commands.ask(self.api, place, database).result())
 
     def status_text(self, database: Database, node: str) -> Reply:
         return self._in(node, lambda at: ovsdb_commands.reply(ovsdb_commands.ask(self.api, at, database).result()))

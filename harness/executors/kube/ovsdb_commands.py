@@ -145,9 +145,9 @@ def ask(api: Api, place: Place, database: Database, within: float = STATUS_WITHI
 
 
 def report(node: str, database: Database, result: ExecResult) -> Report:
-    """What the server said of itself, or why it said nothing."""
+    """Return the server's status, its error, or the reason why it could not be queried."""
     if not result.ok:
-        return Report(node, database, None, said(result.text))
+        return Report(node, database, None, said(result.text), query_failed=result.query_failed)
     text, _, storage = result.printed.partition("\nstatus: ")
     try:
         status = raft_status.parse(text)
