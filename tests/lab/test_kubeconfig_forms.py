@@ -316,6 +316,14 @@ def test_apply_changes_nothing_if_impersonated_user_lacks_permissions(shared_lab
         setup.check_no_secret(result.output)
 
 
+def test_status_reports_exec_failed_if_gateway_blocks_websocket(shared_lab: Lab, tmp_path: Path) -> None:
+    with prepared(shared_lab, tmp_path, FORMS["no_websocket"].apply):
+        cluster = ("--backend", "kube", "--context", CONTEXT, "--allow-cluster", shared_lab.server.identity())
+        (finding,) = json.loads(ovnswap("status", *cluster, "-o", "json").stdout)["findings"]
+    assert finding["id"] == "exec-failed"
+    assert "this gateway does not support WebSocket" in finding["why"]
+
+
 @pytest.mark.slow
 @needs_kubectl
 @needs_socks
