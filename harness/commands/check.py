@@ -9,15 +9,15 @@ from typing import TYPE_CHECKING
 import click
 
 from harness.cluster import DATABASES, ClusterView
-from harness.cluster.preflight import OK, REFUSED, Check
+from harness.cluster.preflight import OK, REFUSED, WARN, Check
 from harness.commands import cluster
 from harness.commands.capabilities import check_capabilities
 from harness.commands.operate import ROLES
 from harness.commands.options import FILE, files_argument, output_options, source_options, together
 from harness.commands.output import check_writable, write
 from harness.commands.past_runs import looked_at
-from harness.commands.plan_anew import plan_anew, require_rehearsal
-from harness.commands.same_cluster import completed
+from harness.commands.plan_anew import again, plan_anew, require_rehearsal
+from harness.commands.same_cluster import completed, suggest
 from harness.commands.snapshot import ClusterSnapshot, look, told
 from harness.commands.source import ClusterSource
 from harness.commands.verbs import PlanGroup, add_saved, add_verbs
@@ -57,9 +57,8 @@ _options = together(
     click.option(
         "--at-least",
         type=click.Choice((receipt.FIRST_ROUND, receipt.ALL)),
-        default=receipt.ALL,
-        show_default=True,
-        help="With --require-rehearsal: what has to have been tried. first-round: each kind of fault at each step.",
+        help="With --require-rehearsal: the coverage that the receipt needs, with every fault type. first-round means "
+        "each fault type at each step. By default, the rehearsal must be complete; omitted fault types only warn.",
     ),
 )
 
@@ -70,7 +69,7 @@ def _check(
     form: str | None,
     path: Path | None,
     rehearsal: Path | None,
-    at_least: str,
+    at_least: str | None,
     plan: Plan | None = None,
     **_: object,
 ) -> None:
@@ -99,11 +98,7 @@ def _check(
     checks += [one for one in made.checks if one.verdict != OK] if isinstance(made, Plan) else []
     rehearsed = "not rehearsed"
     if rehearsal is not None and isinstance(made, Plan):
-        try:
-            tried = receipt.SPOKEN[require_rehearsal(made, rehearsal, at_least).tried]
-            checks += [Check("REHEARSAL", OK, f"{tried} was tried, and passed ({rehearsal})")]
-        except OvnswapError as error:
-            checks += [Check("REHEARSAL", REFUSED, error.seen, error.why, error.todo)]
+        checks += [_check_receipt(made, rehearsal, at_least)]
         rehearsed = f"rehearsed: {checks[-1].seen}"
     goes = all(one.verdict != REFUSED for one in checks)
     digest = f"plan {made.digest}" if isinstance(made, Plan) else "no plan"
@@ -114,7 +109,7 @@ def _check(
     ids = {db: one[1].cluster_id[:8] for db in DATABASES for one in found.view.statuses(db) if one[1].cluster_id}
     name = ", ".join(f"{db} {one}" for db, one in ids.items()) or found.words  # the same for each file and kubeconfig
     verdict = f"{f'GO{unsure}' if goes else 'NO-GO'}: {asked.words}; cluster {name}, {read}"
-    todo = f"ovnswap apply {asked.typed}" if goes else ""
+    todo = suggest("apply", *asked.arguments) if goes else ""
     if found.age and goes:
         verdict, todo = f"{found.age} ago: {verdict}", "run collect.sh again, and check what it writes"
     text = checklist(checks, form, completed, f"{verdict}; {digest}; {rehearsed}", todo)
@@ -141,6 +136,17 @@ def _on_the_cluster(executor: KubernetesExecutor) -> list[Check]:
     except Refused as lacking:
         return [Check("PERMISSIONS", REFUSED, lacking.seen, lacking.why, lacking.todo), held]
     return [Check("PERMISSIONS", OK, "the role allows everything that a run may need"), held]
+
+
+def _check_receipt(plan: Plan, path: Path, least: str | None) -> Check:
+    try:
+        found = require_rehearsal(plan, path, least or receipt.ALL, every_fault=least is not None)
+    except OvnswapError as error:
+        return Check("REHEARSAL", REFUSED, error.seen, error.why, error.todo)
+    summary = f"{receipt.words(found)} ({path})"
+    if found.omitted_faults:
+        return Check("REHEARSAL", WARN, summary, "the other fault types were not tried", again(found))
+    return Check("REHEARSAL", OK, summary)
 
 
 def _planned(view: ClusterView, asked: Wanted, plan: Plan | None, files: Look, uid: str = "") -> Plan | PlanStale:

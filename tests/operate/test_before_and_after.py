@@ -57,9 +57,9 @@ def test_a_rehearsal_is_asked_for_and_has_to_be_of_this_plan(operators: Operator
     assert operators.lab.view().node_ips == ("172.18.0.3", "172.18.0.4", "172.18.0.5")
     path.write_text(json.dumps(receipt), encoding="utf-8")
     checked = operators.type("check", *REPLACE, "--require-rehearsal", str(path))
-    assert "ok   REHEARSAL" in checked.stdout
+    assert "warn REHEARSAL" in checked.stdout
     found = json.loads(operators.type("check", *REPLACE, "--require-rehearsal", str(path), "-o", "json").stdout)
-    assert "; rehearsed: everything was tried, and passed (" in found["ticket"]
+    assert "; rehearsed: passed: " in found["ticket"]
 
 
 def test_a_saved_plan_is_for_one_cluster(operators: Operators, tmp_path: Path) -> None:

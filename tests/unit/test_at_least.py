@@ -93,6 +93,12 @@ def test_receipt_with_some_faults_warns_or_fails_at_least(tmp_path: Path, least:
     assert result.exit_code == (ExitCode.FAILED if least else ExitCode.OK)
     assert f"1 of {len(FAULTS)}" in result.stdout
     assert ("warning: " in result.stderr) == (least is None)
+    command = ("check", str(plan), "--backend", "sim", "--require-rehearsal", str(path), "-o", "json")
+    checked = ovnswap(*command, *options)
+    assert checked.exit_code == (ExitCode.REFUSED if least else ExitCode.OK)
+    (check,) = (check for check in json.loads(checked.stdout)["checks"] if check["id"] == "REHEARSAL")
+    assert check["verdict"] == ("refused" if least else "warn")
+    assert "lost-answer" in check["seen"]
 
 
 def test_the_first_round_is_an_answer_and_the_rest_can_be_left(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
