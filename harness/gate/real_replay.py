@@ -22,15 +22,22 @@ from harness.tape import Source
 from harness.util.signals import Halted, Stop, breakable
 
 MIN_REPLAY_SECONDS = 120.0
-"""The lower bound of a replay's time limit, which is otherwise the gate's time budget."""
+SLOWDOWN = 1.5
+"""A replay can take this much longer than its simulation predicts."""
 
 
 def replay(story: Story, case: Case, time_scale: float, budget: float | None, stop: Callable[[], bool]) -> Story:
-    """Run ``case`` on real servers and return ``story`` with the result, or with the reason why there is none."""
+    """Run ``case`` on real servers and return ``story`` with the result, or with the reason why there is none.
+
+    If the gate has a time ``budget``, a replay that takes much longer than expected is stopped.
+    """
     if reason := executors.unavailable("ovsdb"):
         return replace(story, replayed=f"not run on real servers: {reason}")
     case = replace(case, spec=replace(case.spec, time_scale=time_scale)).under(Source())
-    seconds = None if budget is None else max(budget, MIN_REPLAY_SECONDS)
+    simulated = story.played or single_run.recorded(story.shortest.case)[1]
+    story = replace(story, played=simulated)
+    expected = (simulated.ended - simulated.began) * time_scale
+    seconds = None if budget is None else max(MIN_REPLAY_SECONDS, SLOWDOWN * expected)
     try:
         with _time_limit(stop, seconds), breakable():
             real, recording = single_run.recorded(elsewhere(case, "ovsdb"), "ovsdb")

@@ -71,7 +71,7 @@ def test_replay_confirms_only_same_failure(
 
 def test_replay_has_time_limit_that_does_not_stop_gate(monkeypatch: pytest.MonkeyPatch) -> None:
     def hang(*_: object) -> None:
-        assert 0 < signal.getitimer(signal.ITIMER_REAL)[0] <= 241
+        assert 0 < signal.getitimer(signal.ITIMER_REAL)[0] <= real_replay.MIN_REPLAY_SECONDS + 1
         signal.raise_signal(signal.SIGALRM)
 
     monkeypatch.setattr(real_replay.single_run, "recorded", hang)
