@@ -15,37 +15,30 @@ from harness.cluster import DATABASES
 from harness.cluster.preflight import REFUSED, Check
 from harness.procedures import guarded
 
-SOAK_SECONDS = 20.0
 FREEZE_LABEL = "example.org/change-freeze"
 
 
 def remove(view: ClusterView, name: str, options: guarded.Options) -> Plan:
-    """Remove a node, and let the cluster settle after each pod restart."""
+    """Remove a node under the site's maintenance rules."""
     return _apply_site_rules(view, guarded.remove(view, name, options))
 
 
 def add(view: ClusterView, name: str, options: guarded.Options) -> Plan:
-    """Add a node, and let the cluster settle after each pod restart."""
+    """Add a node under the site's maintenance rules."""
     return _apply_site_rules(view, guarded.add(view, name, options))
 
 
 def replace(view: ClusterView, old: str, new: str, options: guarded.Options) -> Plan:
-    """Replace a node, and let the cluster settle after each pod restart."""
+    """Replace a node under the site's maintenance rules."""
     return _apply_site_rules(view, guarded.replace(view, old, new, options))
 
 
 def _apply_site_rules(view: ClusterView, plan: Plan) -> Plan:
-    """Add a soak time after each restart and a final backup, and block the plan during a change freeze."""
-    new_steps: list[steps.Step] = []
-    for step in plan.steps:
-        new_steps.append(step)
-        if isinstance(step, steps.RollNextPod):
-            new_steps.append(steps.Sleep(SOAK_SECONDS))
-    new_steps += [steps.Backup(database) for database in DATABASES]
-
+    """Back up both databases again after the change, and block the plan during a change freeze."""
+    backups = [steps.Backup(database) for database in DATABASES]
     freezes = [
         Check("FREEZE", REFUSED, f"{node.name} is in a change freeze", todo=f"remove the label {FREEZE_LABEL}")
         for node in view.nodes
         if FREEZE_LABEL in node.labels
     ]
-    return dataclasses.replace(plan, steps=tuple(new_steps), checks=(*plan.checks, *freezes))
+    return dataclasses.replace(plan, steps=(*plan.steps, *backups), checks=(*plan.checks, *freezes))

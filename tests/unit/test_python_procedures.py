@@ -14,10 +14,14 @@ import pytest
 from support_cli import ROOT, SIM, complaint, ovnswap
 
 from harness import ClusterSpec, Fault, FaultKind, create_cluster, plan_from_text, steps
+from harness.cluster import DATABASES
 from harness.commands.plan_anew import plan_anew
 from harness.commands.procedure_option import bind_procedure
 from harness.errors import ExitCode, PlanStale
-from harness.procedures.python_procedure import ProcedureNotNamed
+from harness.gate.cluster_matrix import USUAL
+from harness.gate.stages import fits
+from harness.gate.subject import of_function
+from harness.procedures.python_procedure import ProcedureNotNamed, PythonProcedure
 from harness.procedures.wanted import Wanted, make
 from harness.rehearsal import single_run
 from harness.rehearsal.case import Case, PlannedFault
@@ -342,10 +346,17 @@ def test_gate_fails_missing_kick_and_prints_working_replay_command(subject: str)
     assert ovnswap(*shlex.split(replay.partition("ovnswap ")[2])).exit_code == ExitCode.FAILED
 
 
+def test_gate_runs_cluster_where_own_steps_are_refused() -> None:
+    subject = of_function(PythonProcedure.from_argument("procs.ours:remove_two_of_three"), "", (3,), USUAL, ())
+    assert subject.plan(subject.usual)[0].refusals
+    assert fits(subject, [subject.usual]) == ([subject.usual], [])
+
+
 def test_gate_does_not_skip_cluster_where_function_raises() -> None:
     assert ovnswap("gate", "procs.ours:remove_raises_for_five", "--runs", "1").exit_code == ExitCode.USAGE
 
 
+@pytest.mark.slow
 def test_gate_does_not_skip_cluster_where_own_steps_are_refused() -> None:
     options = ("--runs", "1", "--jobs", "1", "--replays", "0", *FEW[-6:], "-o", "json")
     result = ovnswap("gate", "procs.ours:remove_two_of_three", *options)
@@ -376,13 +387,10 @@ def test_gate_suggests_function_for_module_path() -> None:
 # -- the example -------------------------------------------------------------------------------------------------------
 
 
-def test_example_adds_soak_time_and_honors_freeze(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_example_adds_backups_and_honors_freeze(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.chdir(ROOT)
     plan = plan_from_text(json.dumps(plan_json(f"{EXAMPLE}:remove", OLD)))
-    following = [
-        after for step, after in zip(plan.steps, plan.steps[1:], strict=False) if type(step) is steps.RollNextPod
-    ]
-    assert following == [steps.Sleep(20.0)] * 3
+    assert list(plan.steps[-2:]) == [steps.Backup(database) for database in DATABASES]
     with closing(create_cluster("sim", ClusterSpec())) as lab:
         view = lab.view()
         frozen = replace(view.nodes[0], labels={**view.nodes[0].labels, "example.org/change-freeze": "true"})
