@@ -34,7 +34,7 @@ def gate_lines(all_found: Sequence[GateResult], *, details: bool = True) -> list
 
 def _one(found: GateResult, *, details: bool) -> Iterator[str]:
     yield verdict_line(found)
-    if found.errors and found.subject.file:
+    if found.errors and found.subject.file and found.subject.stored is None:  # lint does not read saved plans.
         arguments = ["--", *found.subject.arguments] if found.subject.arguments else []
         yield f"next: {shlex.join(['ovnswap', 'lint', found.subject.file, *arguments])}"
     elif found.stories:

@@ -339,7 +339,7 @@ def test_rehearse_fails_plan_that_stops_and_refuses_to_continue(options: tuple[s
 @pytest.mark.parametrize("subject", ["procs.ours:remove_nb_only", "plan.json"])
 def test_gate_fails_missing_kick_and_prints_working_replay_command(subject: str) -> None:
     save_plan("procs.ours:remove_nb_only")
-    result = ovnswap("gate", subject, *FEW, "-v")
+    result = ovnswap("gate", subject, *FEW)
     assert result.exit_code == ExitCode.FAILED
     assert "ONE-DATABASE" in result.stdout
     replay = next(line for line in result.stdout.splitlines() if "ovnswap rehearse " in line)
