@@ -30,7 +30,8 @@ MERGE_KEYS: Mapping[str, tuple[str, ...]] = {
 }
 """List -> the field by which its items are told apart; of two names the first that an item has. Others are replaced."""
 
-MERGE, STRATEGIC = "application/merge-patch+json", "application/strategic-merge-patch+json"
+MERGE = "application/merge-patch+json"
+STRATEGIC = "application/strategic-merge-patch+json"
 SETS = ("finalizers",)
 """Lists of words that a strategic merge adds to."""
 
