@@ -395,6 +395,7 @@ def test_every_rule_has_a_planted_violation() -> None:
 
 def test_every_test_file_has_a_name_of_its_own() -> None:
     """pytest refuses two test files of one name in one run, unless their folders are packages."""
-    loose = [path for path in (ROOT / "tests").rglob("test_*.py") if not (path.parent / "__init__.py").exists()]
+    paths = [path for folder in ("tests", "scenarios") for path in (ROOT / folder).rglob("test_*.py")]
+    loose = [path for path in paths if not (path.parent / "__init__.py").exists()]
     names = Counter(path.name for path in loose)
     assert [name for name, count in names.items() if count > 1] == []
