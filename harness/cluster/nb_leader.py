@@ -69,3 +69,9 @@ def unlisted_leader(view: ClusterView, stopping: Collection[str] = ()) -> str | 
     if all(leader in addresses for addresses in lists):
         return None
     return leader if health.live_hosts(view, Database.NB).difference(stopping).intersection(*lists) else None
+
+
+def is_membership_settled(view: ClusterView, database: Database) -> bool:
+    """Return whether every earlier kick in ``database`` has been either committed or dropped by the current leader."""
+    pair = view.leader(database)
+    return pair is not None and pair[1].own_term_committed and not pair[1].change_pending

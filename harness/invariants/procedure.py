@@ -8,6 +8,7 @@ from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, MemberSta
 from harness.cluster.addresses import host_of, split_list
 from harness.cluster.forecast import Standing
 from harness.cluster.health import majority
+from harness.cluster.nb_leader import is_membership_settled
 from harness.cluster.raft_status import TAKEN_ON
 from harness.cluster.rollout_order import BRAKE
 from harness.cluster.saved_fields import original_min_ready_seconds
@@ -208,8 +209,11 @@ class KickPrecondition(Property):
 
 
 class KickConfirmed(Property):
-    """Judged at the next change of the same actor, and when it calls itself done. Repeating the same kick is
-    allowed."""
+    """Checked at the same actor's next change, and when the actor reports success.
+
+    Repeating the same kick is allowed. So is a leadership transfer once the leader has dropped the kick, because a
+    member may be unable to start, and the kick cannot be repeated, until leadership has moved.
+    """
 
     id = "P4"
     statement = "After a kick nothing else is done until the removal is committed on a majority of the members left."
@@ -229,6 +233,8 @@ class KickConfirmed(Property):
             return
         self.on_look(act.view)
         for database, gone in list(self._open.items()):
+            if act.what == "move_leadership" and is_membership_settled(act.view, database):
+                continue
             again = server_of(act) if act.what == "kick" and act.database is database else None
             if again is None or (again.sid4, again.address) != (gone.sid4, gone.address):
                 del self._open[database]

@@ -8,7 +8,7 @@ from typing import Any, TypeVar, cast
 
 from harness.cluster import ClusterView, Database, nb_leader
 from harness.executor import Executor, LabExecutor, WaitTimeout
-from harness.runner.executor_wrapper import ExecutorWrapper
+from harness.runner.executor_wrapper import Action, ExecutorWrapper
 from harness.steps.leadership import HANDS_OVER_WITHIN, request_transfer
 
 T = TypeVar("T")
@@ -29,10 +29,16 @@ class StartGuard(ExecutorWrapper):
         self._on_poll = on_poll
         self._enabled = enabled
         self._latest: ClusterView | None = None
+        self._kicked: set[Database] = set()
 
     def __getattr__(self, name: str) -> Any:
         """Expose the rest of the executor, because a custom step may use attributes of its own backend."""
         return getattr(self.inner, name)
+
+    def perform(self, action: Action[T]) -> T:
+        if action.what == "kick":
+            self._kicked.update(argument for argument in action.arguments if isinstance(argument, Database))
+        return super().perform(action)
 
     def view(self) -> ClusterView:
         self._latest = self.inner.view()
@@ -70,6 +76,9 @@ class StartGuard(ExecutorWrapper):
         return view
 
     def _transfer_if_unlisted(self, view: ClusterView) -> None:
-        if self._enabled and nb_leader.unlisted_leader(view) is not None:
+        if not self._enabled or nb_leader.unlisted_leader(view) is None:
+            return
+        # A new leader could drop an uncommitted removal, so wait until the outcome of each kick is known.
+        if all(nb_leader.is_membership_settled(view, database) for database in self._kicked):
             self.transfers += 1
             request_transfer(self.inner, view, Database.NB)
