@@ -21,11 +21,13 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 from contextlib import closing
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from itertools import product
 
+from harness.cluster import ClusterView, Database
 from harness.cluster.faults import PROPERTIES
 from harness.cluster.spec import ClusterSpec
+from harness.executor import Executor
 from harness.invariants.procedure import TOOK_IT, RolloutRestored
 from harness.procedures.plan import Plan
 from harness.procedures.wanted import Wanted, make
@@ -37,6 +39,7 @@ from harness.rehearsal.lab_setup import opened
 from harness.rehearsal.single_run import RunSummary, Verdict
 from harness.rehearsal.statistics import broken_by, kind_of
 from harness.steps import AwaitInOrder, ListPods, ResumeRollout, Step
+from harness.steps.leadership import request_transfer
 
 LOOKS = Plan("control", "look", None, None, (ListPods(),), order="nothing is changed")
 SCHEDULES: tuple[tuple[int | None, bool], ...] = ((None, False), (None, True), (1, False), (1, True))
@@ -135,6 +138,8 @@ class Controls:
     def _controls(self, spec: ClusterSpec, trouble: str) -> Iterator[Control]:
         each = product(SCHEDULES if spec.members > 1 else SCHEDULES[::2], spec.node_names())
         cases = [case_at_rest(spec, trouble, node, seed=seed, moved=moved) for (seed, moved), node in each]
+        if spec.version_compatibility and spec.members > 1:
+            cases += [_case_with_split_leaders(spec, trouble, node) for node in spec.node_names()]
         known, left = self._known.setdefault((spec, trouble), ([], cases))
         yield from [*known]
         while left:
@@ -155,6 +160,26 @@ def case_at_rest(spec: ClusterSpec, trouble: str, node: str, *, seed: int | None
     """The case of a control run: the fault ``trouble`` on ``node``, while the operator only lists pods."""
     hits = (PlannedFault(1, Position.BEFORE, trouble, node),)
     return Case(Wanted("control", "look", "", given=LOOKS), spec, hits, seed=seed, moved=moved)
+
+
+@dataclass(frozen=True)
+class _TransferNbLeader(Step):
+    """Transfer the leadership of nb, and leave that of sb where it is."""
+
+    heading = "transfer the leadership of nb"
+
+    def act(self, executor: Executor, view: ClusterView) -> None:
+        request_transfer(executor, view, Database.NB)
+        executor.sleep(executor.timing.election)
+
+
+def _case_with_split_leaders(spec: ClusterSpec, trouble: str, node: str) -> Case:
+    """Return a control run in which different members lead nb and sb.
+
+    Any election can produce this state. With OVN_VERSION_COMPATIBILITY set, a run produces it on purpose.
+    """
+    plan = replace(LOOKS, steps=(_TransferNbLeader(), *LOOKS.steps))
+    return Case(Wanted("control", "look", "", given=plan), spec, (PlannedFault(2, Position.BEFORE, trouble, node),))
 
 
 def size_like(case: Case, moment: FaultContext) -> int:

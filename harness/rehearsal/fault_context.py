@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from harness.cluster import DATABASES, ClusterView, health
+from harness.cluster.nb_leader import node_ips_of
 from harness.rehearsal.fault_catalogue import first_listed
 
 LEADER, MEMBER, OUT = "leader", "member", "out"
@@ -14,7 +15,7 @@ LEADER, MEMBER, OUT = "leader", "member", "out"
 class FaultContext:
     """``running``: members that ran, in the database with fewer of them. ``role`` of the node: LEADER of a database or
     of both, MEMBER of one that it does not lead, or OUT; "" if no node is hit. ``first``: the node is first in
-    NODE_IPS. ``over``: the last step was done."""
+    NODE_IPS of the Deployment or of its own pod. ``over``: the last step was done."""
 
     running: int
     role: str = ""
@@ -29,4 +30,7 @@ def fault_context(view: ClusterView, node: str, *, over: bool = False) -> FaultC
     )
     told = [status for database in DATABASES for name, status in view.statuses(database) if name == node]
     role = LEADER if any(one.is_leader for one in told) else MEMBER if any(one.is_member for one in told) else OUT
-    return FaultContext(running, role if node else "", bool(node) and first_listed(view) == node, over)
+    # A container that restarts reads its pod's NODE_IPS, which differs from the Deployment's during a rollout.
+    pod = view.central_pod(node) if node else None
+    first = first_listed(view) == node or (pod is not None and node_ips_of(pod)[:1] == (pod.address,))
+    return FaultContext(running, role if node else "", bool(node) and first, over)

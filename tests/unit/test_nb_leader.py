@@ -17,7 +17,8 @@ from harness.procedures import guarded
 from harness.procedures.plan import Plan
 from harness.procedures.wanted import Wanted
 from harness.rehearsal import single_run
-from harness.rehearsal.case import Case
+from harness.rehearsal.case import Case, PlannedFault
+from harness.rehearsal.control_run import Controls
 from harness.rehearsal.verdict import Verdict
 from harness.runner import Progress, Runner
 from harness.runner.executor_wrapper import Action, ExecutorWrapper
@@ -93,6 +94,22 @@ def test_runner_moves_leader_for_crashed_pod_with_old_node_ips() -> None:
 def test_recovery_finishes_with_variable_set(verb: str, node: str, begin: tuple[tuple[str, str], ...]) -> None:
     summary = single_run.run(Case(Wanted("guarded", verb, node), replace(SPEC, begin=begin)))
     assert summary.verdict is Verdict.DONE, summary.reasons
+
+
+def replacement_with(fault: str) -> Case:
+    return Case(Wanted("guarded", "replace", LEADER, SPARE), SPEC, (PlannedFault.parse(fault),))
+
+
+def test_runner_does_not_move_leader_while_kick_is_uncommitted() -> None:
+    summary = single_run.run(replacement_with(f"14:before:nb-only@{SECOND}"))
+    assert summary.verdict is Verdict.DONE, summary.reasons
+
+
+@pytest.mark.slow
+def test_wipe_of_first_member_is_attributed_to_fault_with_split_leaders() -> None:
+    summary = single_run.run(replacement_with(f"12:before:wipe@{LEADER}"))
+    assert summary.verdict is Verdict.UNSAFE
+    assert Controls().judged(summary).verdict is Verdict.LAID
 
 
 class NoTransfers(ExecutorWrapper):
