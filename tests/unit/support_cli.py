@@ -2,15 +2,21 @@
 
 from __future__ import annotations
 
+import json
 import os
 import re
 import subprocess
 import sys
 from pathlib import Path
+from typing import Any
+from unittest import mock
+from weakref import WeakKeyDictionary
 
 from click.testing import CliRunner, Result
 
+import harness.cli
 from harness.cli import cli
+from harness.errors import OvnswapError
 
 ROOT = Path(__file__).parents[2]
 PAGE = ROOT / "tests" / "transcripts" / "page"
@@ -21,11 +27,15 @@ STATUS = ROOT / "tests" / "transcripts" / "status"
 TEXT = ("--pods", str(PAGE / "pods.txt"), "--status", str(PAGE / "nb.txt"), "--status", str(PAGE / "sb.txt"))
 LEAVER = "kube-ovn-control-plane2"
 SIM = ("--backend", "sim")
+_ERRORS: WeakKeyDictionary[Result, BaseException] = WeakKeyDictionary()
 
 
 def ovnswap(*arguments: str, stdin: str = "", env: dict[str, str] | None = None) -> Result:
     """Run it here. No traceback and no half line may reach the user, whatever the outcome."""
-    result = CliRunner(env=env).invoke(cli, arguments, input=stdin)
+    with mock.patch.object(harness.cli, "_ended", wraps=harness.cli._ended) as ended:
+        result = CliRunner(env=env).invoke(cli, arguments, input=stdin)
+    if ended.called:
+        _ERRORS[result] = ended.call_args.args[0]
     assert "Traceback" not in result.output, result.output
     assert result.exception is None or isinstance(result.exception, SystemExit), result.exception
     return result
@@ -36,6 +46,25 @@ def complaint(result: Result) -> str:
     lines = [line for line in result.stderr.splitlines() if line.startswith("ovnswap: ")]
     assert len(lines) == 1, result.stderr
     return lines[0]
+
+
+def error_of(result: Result, kind: type[OvnswapError] = OvnswapError) -> OvnswapError:
+    """Return the error that ended a command. Check its type, and that the user saw it and got its exit code."""
+    error = _ERRORS.get(result)
+    assert isinstance(error, kind), (error, result.output)
+    assert result.exit_code == error.exit_code
+    assert complaint(result).endswith(str(error))
+    return error
+
+
+def apply_without_loss(*arguments: str) -> dict[str, Any]:
+    """Run ``ovnswap apply`` and return its JSON result. The run must end healthy, with every acknowledged row."""
+    result = ovnswap("apply", *arguments, "-o", "json")
+    assert result.exit_code == 0, result.output
+    run: dict[str, Any] = json.loads(result.stdout)
+    assert run["client"]["rows"] == {"lost": [], "notAsked": []}
+    assert run["end"]["inOrder"]
+    return run
 
 
 def process(*arguments: str, state: Path, **options: object) -> subprocess.Popen[str]:

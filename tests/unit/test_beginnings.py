@@ -5,7 +5,8 @@ from __future__ import annotations
 from contextlib import closing
 
 import pytest
-from support_cli import complaint, ovnswap
+from support_cli import error_of, ovnswap
+from support_messages import labeled, mentions
 
 from harness import executors
 from harness.cluster import DATABASES, Database, health
@@ -74,8 +75,8 @@ def test_what_can_not_go_wrong_is_refused(text, told):
 def test_a_command_names_what_its_lab_begins_with():
     done = ovnswap("status", "--begin", f"wipe@{SECOND}")
     assert done.exit_code == 0
-    assert f"begins with wipe on {SECOND}" in " ".join(done.stdout.split())
+    assert mentions(labeled(done.stdout, "from")[0], "wipe", SECOND)
     assert "GHOST" in done.stdout
     unknown = ovnswap("status", "--begin", "wipe@nobody")
     assert unknown.exit_code == 2
-    assert "there is no node nobody" in complaint(unknown)
+    assert mentions(error_of(unknown, BadInput).seen, "nobody")

@@ -36,7 +36,7 @@ def test_it_has_what_a_review_board_asks_for(tmp_path: Path) -> None:
 
 def test_a_newcomer_can_leave_again(tmp_path: Path) -> None:
     page = head(tmp_path, "add", "kube-ovn-control-plane4")
-    assert "leads back to the members" in page
+    assert "`ovnswap abort --back`" in page
     assert "Point of no return" not in page
 
 

@@ -110,7 +110,7 @@ def ours_and_another(door):
 def test_only_what_we_have_changed_is_taken_for_ours(answers, meanwhile, named):
     door = OneObject(*answers)
     meanwhile(door)
-    with pytest.raises(StepFailed, match=f"was changed meanwhile.*: {named}") if named else nullcontext():
+    with pytest.raises(StepFailed, match=rf"generation \d+.*\b{named}") if named else nullcontext():
         door.set(minReadySeconds=30)
     assert ("minReadySeconds" in door.item["spec"]) != bool(named)
 

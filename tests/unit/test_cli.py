@@ -8,11 +8,13 @@ import subprocess
 from pathlib import Path
 
 import pytest
-from support_cli import LEAVER, PAGE, SIM, STATUS, TEXT, ovnswap, process, typed
+from support_cli import LEAVER, PAGE, SIM, STATUS, TEXT, error_of, ovnswap, process, typed
 from support_documented_page import build_page
 from support_golden import commands
+from support_messages import labeled, mentions, numbers_in
 
 import harness
+from harness.errors import BadInput
 from harness.procedures.plan import load
 
 NODE_LISTING = """\
@@ -118,7 +120,7 @@ def test_a_look_between_two_halves_of_a_change_is_no_safe_point() -> None:
 def test_what_was_assumed_stands_below_the_answer() -> None:
     result = ovnswap("plan", "remove", LEAVER, *TEXT)
     assert result.stdout.startswith("plan: ")
-    assert "; not asked, but others hear from them: nb 4984, nb d64b" in " ".join(result.stdout.split())
+    assert mentions(labeled(result.stdout, "assumed")[-1], "nb 4984", "nb d64b")
     assert result.stderr == ""
     assert "\nassumed: NODE_IPS is " in ovnswap("plan", "remove", LEAVER, *TEXT, "-o", "json").stderr
 
@@ -175,9 +177,10 @@ def test_a_node_without_a_pod_is_known_from_the_node_listing(tmp_path: Path) -> 
 def test_releases_that_are_known_can_be_given() -> None:
     late = ovnswap("plan", "remove", LEAVER, *TEXT, "--kubernetes", "1.27", "--kube-ovn", "v1.12.0", "--commands")
     assert "pod-deletion-cost" in late.stdout
-    assert "the Kube-OVN release is not known" not in late.stdout
+    assert "warn VERSION" in ovnswap("plan", "remove", LEAVER, *TEXT).stdout
+    assert "warn VERSION" not in late.stdout
     hazard = ovnswap("status", *TEXT, "--kube-ovn", "v1.16.0").stdout
-    assert "warning  VERSION  Kube-OVN v1.16.0 deletes a database" in hazard
+    assert re.search(r"warning +VERSION .*v1\.16\.0", hazard)
     assert hazard.startswith("safe to work"), "guarded orders change NODE_IPS before they kick"
 
 
@@ -193,10 +196,12 @@ def test_a_documented_replacement_is_the_removal_and_then_the_addition() -> None
     result = ovnswap(*words, "-o", "json")
     assert result.exit_code == 0, result.stderr
     plan = json.loads(result.stdout)
-    assert "the page has none" in plan["order"]
+    kinds = [step["step"] for step in plan["steps"]]
+    assert kinds.index("Kick") < kinds.index("Label")
     result = ovnswap("plan", "replace", LEAVER, "--with", LEAVER, "--procedure", "documented", *SIM)
-    assert result.exit_code == 2
-    assert "can't replace itself" in result.stderr
+    error = error_of(result, BadInput)
+    assert mentions(error.seen, LEAVER)
+    assert mentions(error.todo, "--with")
 
 
 # -- status -----------------------------------------------------------------------------------------------------------
@@ -217,15 +222,17 @@ def test_status_shows_who_is_silent(one_silent: tuple[str, ...]) -> None:
     assert result.exit_code == 0, "status judges nothing"
     assert re.search(r"(?m)^nb .* 3 +2 +2 +0$", result.stdout), "three voters, two alive, none may fail"
     assert "4984 silent" in result.stdout
-    assert result.stdout.startswith("NOT safe to work: nb server 4984 at 172.18.0.4 does not answer")
-    assert "more: ovnswap explain ALIVE\n" in result.stdout
+    assert result.stdout.startswith("NOT safe to work")
+    assert mentions(result.stdout.splitlines()[0], "nb", "4984", "172.18.0.4")
+    assert mentions(result.stdout, "ovnswap explain ALIVE")
 
 
 def test_status_shows_drift() -> None:
     result = ovnswap("status", *TEXT, "--node-ips", "172.18.0.3,172.18.0.4")
     row = next(line for line in result.stdout.splitlines() if line.startswith(LEAVER))
     assert "NO " in row, "a member that NODE_IPS does not list"
-    assert result.stdout.startswith("NOT safe to work: kube-ovn-control-plane2 is a member and not in NODE_IPS")
+    assert result.stdout.startswith("NOT safe to work")
+    assert mentions(result.stdout.splitlines()[0], LEAVER, "NODE_IPS")
     assert "warning  DRIFT" in result.stdout
 
 
@@ -260,9 +267,9 @@ def test_the_environment_gives_options_and_typing_beats_it() -> None:
 def test_who_names_no_cluster_gets_the_simulator_and_is_told() -> None:
     result = ovnswap("status")
     assert result.exit_code == 0
-    assert result.stdout.startswith("example: a made-up cluster")
-    assert "\nfrom: sim, a simulated lab" in result.stdout
-    assert "example" not in ovnswap("status", *SIM).stdout
+    assert result.stdout.startswith("example: ")
+    assert "\nfrom: sim" in result.stdout
+    assert not labeled(ovnswap("status", *SIM).stdout, "example")
 
 
 def test_colours_are_for_terminals_and_can_be_forced(tmp_path: Path) -> None:
@@ -312,13 +319,13 @@ def test_a_plan_is_one_line_a_step_with_its_time_within_80_columns() -> None:
 
 
 def test_a_plan_for_a_lab_says_so() -> None:
-    assert "\nlab:     a simulated lab: this plan is for no real cluster\n" in ovnswap("plan", "remove", LEAVER).stdout
+    assert labeled(ovnswap("plan", "remove", LEAVER).stdout, "lab")
     assert "\nlab:" not in ovnswap("plan", "remove", LEAVER, *TEXT).stdout
 
 
 def test_a_plan_that_gets_stuck_in_the_simulator_says_where() -> None:
     stuck = ovnswap("plan", "remove", "kube-ovn-control-plane3", "--procedure", "documented", *SIM).stdout
-    assert "the simulator does not get past step 11" in stuck
+    assert numbers_in(labeled(stuck, "time")[0])[0] == 11
 
 
 def test_it_runs_from_a_plain_shell(tmp_path: Path) -> None:

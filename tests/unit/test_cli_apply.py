@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import errno
 import json
+import os
 import re
 import signal
 import time
@@ -11,14 +13,15 @@ from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
-from support_cli import LEAVER, SIM, TEXT, complaint, ovnswap, process
+from support_cli import LEAVER, SIM, TEXT, complaint, error_of, ovnswap, process
+from support_messages import addresses_in, labeled, mentions, numbers_in
 from support_steps import titles_of
 
 from harness import executors
 from harness.cluster import DATABASES, Database
 from harness.cluster.faults import Fault, FaultKind
 from harness.commands import output
-from harness.errors import ExitCode, Inconclusive
+from harness.errors import BadInput, ExitCode, Inconclusive, Interrupted, PlanStale, Refused
 from harness.executor import LabExecutor
 from harness.executors.ovsdb import run_directories
 from harness.executors.sim.executor import SimulatedExecutor
@@ -62,7 +65,8 @@ def test_a_full_disk_is_noticed_before_anything_is_done(tmp_path: Path, monkeypa
     monkeypatch.setattr(output.os, "statvfs", lambda _: SimpleNamespace(f_blocks=9, f_bavail=0, f_bfree=0))
     result = ovnswap("apply", "remove", LEAVER, *SIM, "-f", str(tmp_path / "run.txt"))
     assert result.exit_code == ExitCode.USAGE
-    assert complaint(result).endswith("run.txt: the disk is full -> name another file")
+    assert mentions(error_of(result, BadInput).seen, tmp_path / "run.txt")
+    assert not (tmp_path / "run.txt").exists()
 
 
 @pytest.mark.parametrize("option", ["--report", "-f"])
@@ -70,13 +74,13 @@ def test_a_file_that_can_not_be_written_afterwards_hides_nothing(option: str, pr
     done = ovnswap("apply", "remove", LEAVER, *SIM, option, "/dev/full")
     assert done.exit_code == ExitCode.OK
     assert f"done: remove {LEAVER}" in done.stdout
-    assert "note: can't write /dev/full: No space left on device" in done.stderr
+    assert any(mentions(note, "/dev/full", os.strerror(errno.ENOSPC)) for note in labeled(done.stderr, "note"))
 
     prepared(lose_node("kube-ovn-control-plane3"))
     refused = ovnswap("apply", "remove", LEAVER, *SIM, option, "/dev/full")
     assert refused.exit_code == ExitCode.REFUSED
-    assert "refused, nothing was changed" in complaint(refused)
-    assert "note: can't write /dev/full" in refused.stderr
+    assert mentions(error_of(refused, Refused).seen, "Q-STRICT")
+    assert any(mentions(note, "/dev/full") for note in labeled(refused.stderr, "note"))
 
 
 @pytest.fixture(autouse=True)
@@ -153,10 +157,11 @@ def test_a_run_ends_in_order_and_says_so_in_json(
 
 def test_data_goes_to_stdout_and_progress_to_stderr() -> None:
     result = ovnswap("apply", "remove", LEAVER, *SIM)
-    assert result.stdout.startswith(f"done: remove {LEAVER}, guarded procedure; 25 steps: ")
-    assert "client:  no acknowledged row is lost\n" in result.stdout
-    assert result.stderr.startswith("on: sim, a simulated lab: members 3, spares 1")
-    assert "nothing asks for confirmation" in result.stderr
+    assert result.stdout.startswith(f"done: remove {LEAVER}")
+    assert labeled(result.stdout, "client")
+    assert not labeled(result.stderr, "client")
+    assert result.stderr.startswith("on: sim")
+    assert not labeled(result.stdout, "on")
     assert re.search(
         r"(?m)^\[ +[\d.]+ s\] 13/25 done +remove 172.18.0.4 from nb \[nb \d sb \d\]: started removal", result.stderr
     )
@@ -207,7 +212,7 @@ def test_the_journal_can_be_put_elsewhere_and_is_appended_to(tmp_path: Path, sta
 def test_a_journal_that_can_not_be_written_any_more_ends_the_run(closed: list[object]) -> None:
     result = ovnswap("apply", "remove", LEAVER, *SIM, "--journal", "/dev/full")
     assert result.exit_code == ExitCode.FAILED
-    assert "can't write the journal /dev/full: No space left on device" in complaint(result)
+    assert mentions(error_of(result).seen, "/dev/full", os.strerror(errno.ENOSPC))
     assert len(closed) == 1
 
 
@@ -215,10 +220,9 @@ def test_a_refusal_changes_nothing(prepared, closed: list[object]) -> None:
     labs = prepared(lose_node("kube-ovn-control-plane3"))
     result = ovnswap("apply", "remove", LEAVER, *SIM)
     assert result.exit_code == ExitCode.REFUSED
-    assert complaint(result).startswith(
-        "ovnswap: refused, nothing was changed: Q-STRICT: nb: after removing 172.18.0.4"
-    )
-    assert result.stdout.startswith(f"refused: remove {LEAVER}, guarded procedure; nothing was changed\nlab: ")
+    assert mentions(error_of(result, Refused).seen, "Q-STRICT", "nb", "172.18.0.4")
+    assert result.stdout.startswith(f"refused: remove {LEAVER}")
+    assert result.stdout.splitlines()[1].startswith("lab: ")
     assert "check:   REFUSED Q-STRICT" in result.stderr
     assert closed == labs
 
@@ -253,7 +257,7 @@ def test_a_plan_for_another_cluster_is_stale(tmp_path: Path) -> None:
     ovnswap("plan", "remove", LEAVER, *TEXT, "-f", str(path))
     result = ovnswap("apply", str(path), *SIM)
     assert result.exit_code == ExitCode.STALE
-    assert "is for kube-ovn-control-plane2 at 172.18.0.5, which is at 172.18.0.4 here" in complaint(result)
+    assert addresses_in(error_of(result, PlanStale).seen) == ["172.18.0.5", "172.18.0.4"]
     assert result.stdout == ""
 
 
@@ -272,7 +276,7 @@ def test_a_saved_plan_whose_newcomer_is_a_member_is_of_another_cluster(tmp_path:
     assert ovnswap("plan", "replace", LEAVER, "--with", "kube-ovn-control-plane4", *SIM, "-f", str(path)).exit_code == 0
     result = ovnswap("apply", str(path), "--members", "5")
     assert result.exit_code == ExitCode.STALE
-    assert "it is a member already" in complaint(result)
+    assert mentions(str(error_of(result, PlanStale)), "kube-ovn-control-plane4", LEAVER)
 
 
 def test_a_run_that_can_not_finish_needs_attention(prepared, closed: list[object]) -> None:
@@ -304,10 +308,9 @@ def test_an_unknown_outcome_has_its_own_code(prepared, monkeypatch: pytest.Monke
     monkeypatch.setattr(Remove, "act", lost)
     result = ovnswap("apply", "remove", LEAVER, *SIM)
     assert result.exit_code == ExitCode.INCONCLUSIVE
-    assert (
-        complaint(result)
-        == "ovnswap: no answer within 10 s (it may happen yet) -> this lab is gone; on a cluster: look first"
-    )
+    error = error_of(result, Inconclusive)
+    assert (error.seen, error.why) == ("no answer within 10 s", "it may happen yet")
+    assert error.todo.endswith(" look first"), "a note about the lab comes before the advice"
     assert result.stdout.startswith("inconclusive: ")
 
 
@@ -321,19 +324,23 @@ def test_lost_rows_are_a_failure(prepared) -> None:
     result = ovnswap("apply", "remove", LEAVER, *SIM)
     assert result.exit_code == ExitCode.FAILED
     assert result.stdout.startswith("failed: ")
-    assert re.search(r"(?m)^LOST: +nb on kube-ovn-control-plane3? lacks \d+ acknowledged rows", result.stdout)
-    assert "the end is not in order" in complaint(result)
+    assert any(mentions(text, "nb") for text in labeled(result.stdout, "LOST"))
+    assert labeled(result.stdout, "LOST")[0].split("; ")[0] in complaint(result)
 
 
 def test_where_nobody_can_be_asked_nothing_is_claimed() -> None:
     """Seed 2 pastes the page in one go and leaves two servers without a leader."""
     for seed in range(1, 30):
-        result = ovnswap("apply", "remove", LEAVER, "--procedure", "documented", *SIM, "--seed", str(seed))
-        if "nb has no leader" in result.stdout:
+        options = ("--procedure", "documented", *SIM, "--seed", str(seed), "-o", "json")
+        result = ovnswap("apply", "remove", LEAVER, *options)
+        run = json.loads(result.stdout)
+        if not run["end"]["leaders"].get("nb"):
             break
     assert result.exit_code == ExitCode.NEEDS_ATTENTION
-    assert "to ask whether acknowledged rows are lost" in result.stdout
-    assert "no acknowledged row is lost" not in result.stdout
+    assert "nb" in run["client"]["rows"]["notAsked"]
+    text = ovnswap("apply", "remove", LEAVER, *options[:-2]).stdout
+    _, rows = labeled(text, "client")
+    assert mentions(rows, "nb"), "the text names the unchecked database instead of claiming that no row is lost"
 
 
 # -- stopping ---------------------------------------------------------------------------------------------------------
@@ -353,7 +360,7 @@ def test_ctrl_c_in_the_middle_of_a_step(prepared, closed: list[object]) -> None:
     assert data["outcome"] == "interrupted"
     assert data["steps"][-1]["outcome"] == "begun"
     titles = titles_of("remove", LEAVER, *SIM)
-    assert f"stopped after step {titles.index('pause ovn-central')} of {len(titles)}" in complaint(result)
+    assert numbers_in(error_of(result, Interrupted).seen) == [titles.index("pause ovn-central"), len(titles)]
     assert closed == labs
 
 
@@ -368,7 +375,7 @@ def test_ctrl_c_while_the_lab_is_looked_at(prepared, closed: list[object]) -> No
     for command in (("apply", "remove", LEAVER), ("plan", "remove", LEAVER), ("status",)):
         result = ovnswap(*command, *SIM)
         assert result.exit_code == ExitCode.INTERRUPTED
-        assert complaint(result) == "ovnswap: interrupted; what this command made is removed"
+        assert result.stderr.splitlines()[-1] == complaint(result)
         assert result.stdout == ""
     assert closed == labs
 

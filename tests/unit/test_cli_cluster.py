@@ -10,10 +10,12 @@ import pytest
 
 pytest.importorskip("kubernetes", reason="the package kubernetes is missing: pip install 'ovnswap[kube]'")
 
-from support_api_server import DEPLOYMENT, UID, ApiServer, api_server, deployment, fill, kubeconfig, status
-from support_cli import complaint, ovnswap
 
-from harness.errors import ExitCode
+from support_api_server import DEPLOYMENT, UID, ApiServer, api_server, deployment, fill, kubeconfig, status
+from support_cli import complaint, error_of, ovnswap
+from support_messages import labeled, mentions
+
+from harness.errors import BadInput, ExitCode, Refused
 
 NAMESPACE = "/api/v1/namespaces/kube-system"
 EVERYWHERE = "/apis/apps/v1/deployments"
@@ -36,7 +38,9 @@ def test_no_kubeconfig(tmp_path: Path) -> None:
     missing = ("--kubeconfig", str(tmp_path / "nowhere"), "--context", "lab", "--allow-cluster", UID)
     result = ovnswap("status", "--backend", "kube", *missing)
     assert result.exit_code == ExitCode.USAGE
-    assert f"no kubeconfig at {tmp_path / 'nowhere'}: " in complaint(result)
+    error = error_of(result, BadInput)
+    assert mentions(error.seen, tmp_path / "nowhere")
+    assert mentions(error.todo, "--kubeconfig FILE", "KUBECONFIG")
 
 
 @pytest.mark.parametrize("content", ["", "just words", "a: [", '{"contexts": 3}'])
@@ -70,7 +74,7 @@ def test_credentials_that_have_expired(server: ApiServer, named: tuple[str, ...]
     server.answers["GET", NAMESPACE] = status(401, "Unauthorized")
     result = ovnswap("status", *named)
     assert result.exit_code == ExitCode.REFUSED
-    assert "credentials are not accepted: Unauthorized (expired, or wrong)" in complaint(result)
+    assert mentions(error_of(result, Refused).seen, "Unauthorized")
 
 
 def test_an_api_server_that_is_not_there(tmp_path: Path) -> None:
@@ -80,15 +84,16 @@ def test_an_api_server_that_is_not_there(tmp_path: Path) -> None:
         words = ("--kubeconfig", str(config), "--context", "lab", "--allow-cluster", UID)
         result = ovnswap("status", "--backend", "kube", *words)
     assert result.exit_code == ExitCode.FAILED
-    assert "can't be reached" in complaint(result)
-    assert "(nothing was changed)" in complaint(result)
+    error = error_of(result)
+    assert mentions(error.seen, "context lab")
+    assert mentions(error.todo, "kubectl --context lab get namespace kube-system")
 
 
 def test_a_cluster_without_kube_ovn(server: ApiServer, named: tuple[str, ...]) -> None:
     del server.objects[DEPLOYMENT]
     result = ovnswap("status", *named)
     assert result.exit_code == ExitCode.REFUSED
-    assert "there is no deployment/ovn-central in any namespace" in complaint(result)
+    assert mentions(error_of(result, Refused).seen, "deployment/ovn-central")
 
 
 def test_another_namespace_is_found(server: ApiServer, named: tuple[str, ...]) -> None:
@@ -98,21 +103,24 @@ def test_another_namespace_is_found(server: ApiServer, named: tuple[str, ...]) -
     del server.objects[DEPLOYMENT]
     server.answers["GET", EVERYWHERE] = (200, {"items": [item]})
     result = ovnswap("lock", "show", *named[2:])
-    assert (result.exit_code, result.stdout) == (ExitCode.OK, "nobody holds the lock\n")
+    assert result.exit_code == ExitCode.OK
+    assert any("/namespaces/cozy-kubeovn/leases/" in path for _, path in server.requests)
 
 
 def test_a_role_for_one_namespace_is_enough_to_find_it(server: ApiServer, named: tuple[str, ...]) -> None:
     server.answers["GET", EVERYWHERE] = status(403, "deployments.apps is forbidden")
     server.answers["GET", "/apis/apps/v1/statefulsets"] = status(403, "statefulsets.apps is forbidden")
     result = ovnswap("lock", "show", *named[2:])
-    assert (result.exit_code, result.stdout) == (ExitCode.OK, "nobody holds the lock\n")
+    assert result.exit_code == ExitCode.OK
+    assert any("/namespaces/kube-system/leases/" in path for _, path in server.requests)
 
 
 def test_servers_that_do_not_answer_are_shown_and_not_hidden(server: ApiServer, named: tuple[str, ...]) -> None:
     server.exec = lambda socket, _words: socket.fail("container not running")
     result = ovnswap("status", *named)
     assert result.exit_code == ExitCode.OK
-    assert result.stdout.startswith("NOT safe to work: no server of nb and sb answers")
+    assert result.stdout.startswith("NOT safe to work")
+    assert mentions(result.stdout.splitlines()[0], "nb", "sb")
 
 
 def test_a_pod_that_is_not_ready_refuses_the_plan(server: ApiServer, named: tuple[str, ...]) -> None:
@@ -120,14 +128,16 @@ def test_a_pod_that_is_not_ready_refuses_the_plan(server: ApiServer, named: tupl
     item["status"]["conditions"][0]["status"] = "False"
     result = ovnswap("plan", "remove", "n3", *named)
     assert result.exit_code == ExitCode.REFUSED
-    assert "pod ovn-central-2 on n2 is not Ready" in " ".join(result.stdout.split())
+    assert any(mentions(check, "REFUSED", "ovn-central-2", "n2", "Ready") for check in labeled(result.stdout, "check"))
     assert server.changes() == []
 
 
 def test_a_node_that_does_not_exist(server: ApiServer, named: tuple[str, ...]) -> None:
     result = ovnswap("apply", "remove", "n9", *named, "--yes")
     assert result.exit_code == ExitCode.USAGE
-    assert "there is no node n9 -> choose from: n1, n2, n3" in complaint(result)
+    error = error_of(result, BadInput)
+    assert mentions(error.seen, "n9")
+    assert mentions(error.todo, "n1", "n2", "n3")
 
 
 def test_a_missing_permission_is_refused_before_anything_is_changed(
@@ -136,7 +146,7 @@ def test_a_missing_permission_is_refused_before_anything_is_changed(
     server.lacking = {("patch", "deployments")}
     result = ovnswap("apply", "remove", "n3", *named, "--yes", "--journal", str(tmp_path / "journal"))
     assert result.exit_code == ExitCode.REFUSED
-    assert "the role lacks: patch deployments.apps -n kube-system" in complaint(result)
+    assert mentions(error_of(result, Refused).seen, "patch deployments.apps -n kube-system")
     assert server.changes() == []
 
 
@@ -145,4 +155,4 @@ def test_releases_that_delete_a_database_after_a_kick_are_refused(server: ApiSer
     container["image"] = "docker.io/kubeovn/kube-ovn:v1.16.1"
     result = ovnswap("plan", "remove", "n3", "--procedure", "documented", *named)
     assert result.exit_code == ExitCode.REFUSED
-    assert "Kube-OVN v1.16.1 deletes a database with fewer servers than NODE_IPS lists" in result.stderr
+    assert mentions(error_of(result, Refused).seen, "VERSION", "v1.16.1")

@@ -10,12 +10,13 @@ from pathlib import Path
 import pytest
 import yaml
 from click.shell_completion import BashComplete
-from support_cli import LEAVER, PAGE, SIM, TEXT, complaint, ovnswap, process
+from support_cli import LEAVER, PAGE, SIM, TEXT, complaint, error_of, ovnswap, process
+from support_messages import labeled, mentions, numbers_in
 
 from harness.cli import COMMANDS, cli, complete_for_kubectl
 from harness.commands import completion, verbs
 from harness.commands.gate import _told_apart
-from harness.errors import ExitCode
+from harness.errors import BadInput, ExitCode
 
 
 @pytest.mark.parametrize("shell", completion.SHELLS)
@@ -81,7 +82,7 @@ def test_short_plan_covers_every_step_in_phases() -> None:
     steps = re.findall(r"(?m)^(\d+) .* (yes|NO) ", whole)
     phases = re.findall(r"(?m)^(\d+)-(\d+) .* (check|prepare|roll|kick|clean up): ", short)
     assert [n for first, last, _ in phases for n in range(int(first), int(last) + 1)] == [int(n) for n, _ in steps]
-    assert f"after any step but {', '.join(number for number, safe in steps if safe == 'NO')}\n" in short
+    assert numbers_in(labeled(short, "stop")[0]) == [int(number) for number, safe in steps if safe == "NO"]
 
 
 @pytest.mark.parametrize(("name", "then"), [("p.json", "ovnswap apply {} --backend kube"), ("p.sh", "sh {}\n")])
@@ -180,7 +181,7 @@ def test_a_file_with_a_cluster_is_not_written_over(typed: str, reads: str, text:
     result = ovnswap(*(word.replace("FILE", str(file)) for word in typed.split()))
     assert result.exit_code == ExitCode.USAGE
     command = reads.replace("FILE", f"'{file}'")
-    assert f"to read it: ovnswap {command};" in complaint(result)
+    assert f"ovnswap {command};" in error_of(result, BadInput).todo
     assert file.read_bytes() == content
 
 
@@ -201,10 +202,10 @@ def test_help_and_version_are_commands_too() -> None:
 
 
 def test_a_mistyped_command_is_answered_with_the_one_that_was_meant(tmp_path: Path) -> None:
-    assert "No such command 'statsu'. Did you mean 'status'?" in complaint(ovnswap("statsu"))
+    assert mentions(complaint(ovnswap("statsu")), "'statsu'", "'status'")
     file = tmp_path / "cluster.txt"
     file.touch()
-    assert f"`ovnswap status {file}` reads that file" in complaint(ovnswap(str(file)))
+    assert mentions(complaint(ovnswap(str(file))), f"ovnswap status {file}")
 
 
 @pytest.mark.parametrize(
@@ -228,11 +229,11 @@ def test_the_gate_takes_what_kubectl_printed_behind_its_runbooks() -> None:
 
 def test_a_run_in_a_lab_says_so_then_and_later(tmp_path: Path) -> None:
     env = {"XDG_STATE_HOME": str(tmp_path)}
-    assert "\nlab:     this was a lab" in ovnswap("apply", "remove", LEAVER, env=env).stdout
+    assert labeled(ovnswap("apply", "remove", LEAVER, env=env).stdout, "lab")
     listed = ovnswap("history", env=env).stdout.splitlines()
-    assert listed[-1].endswith(", in a lab")
+    assert mentions(listed[-1], "lab")
     assert max(map(len, listed)) <= 80
-    assert "\nlab:     this was a lab" in ovnswap("history", listed[1].split()[0], env=env).stdout
+    assert labeled(ovnswap("history", listed[1].split()[0], env=env).stdout, "lab")
 
 
 def test_help_has_options_of_labs_apart() -> None:
@@ -268,7 +269,7 @@ def test_a_damaged_plan_in_yaml_says_where(tmp_path: Path, command: str) -> None
     path.write_text("apiVersion: ovnswap/v1\nkind: Plan\nold: {node: a\n", encoding="utf-8")
     result = ovnswap(command, str(path))
     assert result.exit_code == ExitCode.USAGE
-    assert "the YAML text is damaged at line 4" in complaint(result)
+    assert mentions(str(error_of(result, BadInput)), "YAML", "line 4")
 
 
 def test_wide_has_all_columns() -> None:
@@ -279,7 +280,9 @@ def test_wide_has_all_columns() -> None:
 
 def test_dry_run_needs_no_value() -> None:
     for words in (("apply", "remove", LEAVER, "--dry-run"), ("apply", "--dry-run", "remove", LEAVER)):
-        assert f"ovnswap plan remove {LEAVER} shows what would be done" in complaint(ovnswap(*words))
+        error = error_of(ovnswap(*words), BadInput)
+        assert mentions(error.seen, "--dry-run")
+        assert mentions(error.todo, f"ovnswap plan remove {LEAVER}")
     assert "'client' is not 'server'" in complaint(ovnswap("apply", "remove", LEAVER, "--dry-run", "client"))
 
 

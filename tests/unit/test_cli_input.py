@@ -9,10 +9,11 @@ import sys
 from pathlib import Path
 
 import pytest
-from support_cli import LEAVER, PAGE, ROOT, SIM, STATUS, TEXT, complaint, ovnswap, process
+from support_cli import LEAVER, PAGE, ROOT, SIM, STATUS, TEXT, complaint, error_of, ovnswap, process
+from support_messages import mentions
 
 from harness import executors
-from harness.errors import ExitCode
+from harness.errors import BadInput, ExitCode
 
 PODS = str(PAGE / "pods.txt")
 NB, SB = ("--status", str(PAGE / "nb.txt")), ("--status", str(PAGE / "sb.txt"))
@@ -140,7 +141,7 @@ def test_a_compressed_file_is_to_be_unpacked(tmp_path: Path) -> None:
 def test_bytes_that_are_no_text(tmp_path: Path) -> None:
     (tmp_path / "nb").write_bytes(b"1b9a\nName: \xff\xfe")
     result = ovnswap(*REMOVE, "--pods", PODS, "--status", str(tmp_path / "nb"))
-    assert "has nothing that tells of the cluster: it begins with '1b9a'" in complaint(result)
+    assert mentions(error_of(result, BadInput).seen, tmp_path / "nb", "'1b9a'")
     assert result.exit_code == ExitCode.USAGE
 
 
@@ -160,7 +161,7 @@ def test_without_a_leader_the_plan_is_refused() -> None:
     assert result.exit_code == ExitCode.REFUSED, result.stderr
     assert "REFUSED LEADER: nb has no leader" in result.stdout
     assert (
-        "has no leader"
+        "nb has no leader"
         in ovnswap("status", "--pods", PODS, "--status", "-", stdin=candidate + "# sb\n" + southbound).stdout
     )
 
@@ -195,9 +196,7 @@ def test_a_bug_is_one_line(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(executors, "create", broken)
     result = ovnswap(*REMOVE, *SIM)
     assert result.exit_code == 70
-    assert complaint(result) == (
-        "ovnswap: ZeroDivisionError: of all things: this is a bug, please report it; ovnswap --debug shows where"
-    )
+    assert mentions(complaint(result), "ZeroDivisionError: of all things", "ovnswap --debug")
 
 
 def test_debug_shows_where() -> None:
@@ -210,7 +209,8 @@ def test_debug_shows_where() -> None:
     done = subprocess.run([sys.executable, "-c", script], capture_output=True, text=True, cwd=ROOT, check=False)
     assert done.returncode == 70
     assert "Traceback" in done.stderr
-    assert "this is a bug" in done.stderr
+    assert "ovnswap: ZeroDivisionError: of all things" in done.stderr
+    assert "ovnswap --debug" not in done.stderr
 
 
 def test_nothing_typed_is_answered_with_help(tmp_path: Path) -> None:

@@ -11,7 +11,8 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from support_cli import PAGE, STATUS, TEXT, complaint, ovnswap
+from support_cli import PAGE, STATUS, TEXT, complaint, error_of, ovnswap
+from support_messages import addresses_in, mentions, numbers_in
 
 from fake_raft.file import write
 from fake_raft.file_data import Schema
@@ -21,7 +22,7 @@ from harness.cluster.spec import EXAMPLE_VERSIONS, ClusterSpec
 from harness.commands import twin
 from harness.commands.option_values import ClusterOptions
 from harness.commands.runbooks import Book, bound
-from harness.errors import BadInput, ExitCode
+from harness.errors import BadInput, ExitCode, PlanStale
 from harness.executors.sim import database_files
 from harness.executors.sim.executor import SimulatedExecutor
 from harness.procedures.wanted import Wanted
@@ -96,9 +97,9 @@ def test_a_saved_plan_is_rehearsed_in_a_lab_like_its_cluster_and_its_receipt_fit
     assert "; NODE_IPS is 172.18.0.3,172.18.0.5,172.18.0.4 (--node-ips)" in result.stderr
     checked = ovnswap("rehearse", plan, "--check", str(report / "receipt.json"))
     assert checked.exit_code == ExitCode.FAILED, "three runs are not all of them"
-    assert "passed: 3 of " in checked.stdout
-    assert "not tried: stop, restart" in checked.stdout
-    assert "not everything was tried (--runs 3) -> rehearse the plan again" in complaint(checked)
+    assert numbers_in(checked.stdout)[:2] == [3, data["runsThereAre"]]
+    assert mentions(checked.stdout, "crash", "operator-dies"), "only these faults were tried"
+    assert mentions(complaint(checked), "--runs 3", "--report DIR")
 
 
 def test_the_lab_has_no_node_object_either_where_a_member_lost_its_own(tmp_path: Path) -> None:
@@ -124,11 +125,11 @@ def test_a_plan_for_another_cluster_than_the_lab_is_said_to_be(plan: str) -> Non
     for some in ((), ("--calm",)):
         result = ovnswap("rehearse", plan, *some)
         assert result.exit_code == ExitCode.STALE
-        assert f"the plan is for {LEAVER} at 172.18.0.5, which is not in the lab" in complaint(result)
+        assert mentions(error_of(result, PlanStale).seen, LEAVER, "172.18.0.5")
         assert "--from" in complaint(result)
     other = ovnswap("rehearse", plan, *FROM, "--node-ips", "172.18.0.4,172.18.0.5,172.18.0.3")
     assert other.exit_code == ExitCode.STALE
-    assert "are not those for the lab" in complaint(other)
+    assert mentions(error_of(other, PlanStale).seen, json.loads(Path(plan).read_text())["digest"])
 
 
 def test_a_receipt_of_another_plan_is_refused(plan: str, tmp_path: Path) -> None:
@@ -137,7 +138,7 @@ def test_a_receipt_of_another_plan_is_refused(plan: str, tmp_path: Path) -> None
     path.write_text(json.dumps(kept))
     result = ovnswap("rehearse", plan, "--check", str(path))
     assert result.exit_code == ExitCode.USAGE
-    assert "is for plan 'feed', not for" in complaint(result)
+    assert mentions(error_of(result, BadInput).seen, "feed", json.loads(Path(plan).read_text())["digest"])
 
 
 def test_a_page_is_rehearsed_as_it_is(tmp_path: Path) -> None:
@@ -198,7 +199,7 @@ def test_a_script_of_the_first_release_is_not_read(tmp_path: Path) -> None:
     for command in ("rehearse", "lint", "gate"):
         refused = ovnswap(command, str(script))
         assert refused.exit_code == ExitCode.USAGE
-        assert "is a script that `ovnswap plan` wrote" in complaint(refused)
+        assert mentions(error_of(refused, BadInput).seen, "ovnswap plan")
         assert "-f plan.md" in complaint(refused)
 
 
@@ -212,7 +213,7 @@ def test_a_plan_written_as_markdown_for_another_cluster_is_moved_to_a_named_node
     assert ovnswap("plan", "remove", LEAVER, *TEXT, "-f", page).exit_code == 0
     unnamed = ovnswap("rehearse", page, "--calm")
     assert unnamed.exit_code == ExitCode.STALE
-    assert f"the plan is for {LEAVER} at 172.18.0.5, which is not in the lab" in complaint(unnamed)
+    assert mentions(error_of(unnamed, PlanStale).seen, LEAVER, "172.18.0.5")
     assert ends(page, "--node", LEAVER) == ends(page, "--node", LEAVER, *OTHERS) == ["ends", "done"]
     assert ovnswap("lint", page).exit_code == 0
     assert "remove kube-ovn-control-plane3:" in ovnswap("lint", page, "--node", "kube-ovn-control-plane3").stdout
@@ -385,8 +386,10 @@ def test_a_file_that_changes_meanwhile_is_noticed(copied: dict[tuple[str, Databa
     file = database_files.tell(path, "3.1").file
     path.write_bytes(content + b"x")
     database_files._disk.cache_clear()
-    with pytest.raises(BadInput, match="has changed since"):
+    with pytest.raises(BadInput) as caught:
         database_files.disks(ClusterSpec(files=(file,)))
+    assert mentions(caught.value.seen, path)
+    assert caught.value.todo != database_files.TODO, "the file is reported as changed, not as invalid"
 
 
 def test_addresses_of_ssl_are_taken_for_those_of_the_lab(
@@ -429,40 +432,42 @@ def test_a_broken_line_is_told_with_the_file_it_stands_in(kind: str, line: str, 
 def test_what_tells_nothing_is_named(tmp_path: Path) -> None:
     path = tmp_path / "shopping.txt"
     path.write_text("milk, bread\n")
-    assert f"{path} has nothing that tells of the cluster" in refused(str(path))
+    assert mentions(refused(str(path)), path, "milk, bread")
     assert "No such file" in refused(str(tmp_path / "gone"))
     assert "neither a status nor a database's file" in refused(PASTED[0])
 
 
 def test_a_missing_database_is_named(copied: dict[tuple[str, Database], Path]) -> None:
-    assert "no sb file" in refused(str(copied["172.18.0.3", Database.NB]))
-    assert "no status of sb" in refused(PASTED[0], PASTED[1])
+    assert mentions(refused(str(copied["172.18.0.3", Database.NB])), Database.SB.file)
+    assert mentions(refused(PASTED[0], PASTED[1]), "kubectl ko sb status")
 
 
 def test_a_damaged_file_is_named_with_the_place(copied: dict[tuple[str, Database], Path], tmp_path: Path) -> None:
     path = tmp_path / "damaged.db"
     path.write_bytes(b"OVSDB JSON 3 0000000000000000000000000000000000000000\n{}\n")
-    assert f"{path} is no database of a cluster" in refused(str(path))
+    assert mentions(refused(str(path)), path, database_files.TODO)
 
 
 def test_files_of_one_server_twice_and_of_other_clusters(copied: dict[tuple[str, Database], Path]) -> None:
     one = str(copied["172.18.0.3", Database.NB])
-    assert "two nb files are of the server at 172.18.0.3" in refused(one, one)
+    assert mentions(refused(one, one), "nb", "172.18.0.3")
 
 
 def test_node_ips_that_are_not_the_members(copied: dict[tuple[str, Database], Path]) -> None:
-    assert "and the members are" in refused(*PASTED, node_ips="172.18.0.3,172.18.0.4")
+    error = refused(*PASTED, node_ips="172.18.0.3,172.18.0.4")
+    assert mentions(error, "NODE_IPS")
+    assert addresses_in(error) == ["172.18.0.3", "172.18.0.4", "172.18.0.3", "172.18.0.4", "172.18.0.5"]
 
 
 @pytest.mark.parametrize("option", ["--members", "--spares"])
 def test_the_files_say_who_there_is(option: str) -> None:
     result = ovnswap("rehearse", "remove", LEAVER, *FROM, option, "5")
     assert result.exit_code == ExitCode.USAGE
-    assert f"{option} has no effect with --from" in complaint(result)
+    assert mentions(complaint(result), option, "--from")
 
 
 def test_example_releases_are_assumed_and_said() -> None:
     found = twin.of(PASTED, ClusterOptions())
     assert found.spec.versions == EXAMPLE_VERSIONS
-    assert any("Kube-OVN is v1.13.15" in words for words in found.assumptions)
-    assert any(words.startswith("not asked, but others hear from them: nb ") for words in found.assumptions)
+    assert any(mentions(words, "v1.13.15") for words in found.assumptions)
+    assert any(mentions(words, "nb 4984", "nb d64b") for words in found.assumptions)

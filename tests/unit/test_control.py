@@ -6,6 +6,7 @@ from dataclasses import replace
 
 import pytest
 import support_steps
+from support_messages import mentions, numbers_in
 from support_views import healthy
 
 from harness.cluster.spec import ClusterSpec
@@ -16,7 +17,7 @@ from harness.rehearsal.control_run import Controls, case_at_rest, size_like
 from harness.rehearsal.fault_context import LEADER, MEMBER, OUT, FaultContext
 from harness.rehearsal.single_run import RunSummary, Verdict
 from harness.rehearsal.statistics import Tally
-from harness.report.rehearsal import Rehearsal, Words, rehearsal_data, rehearsal_lines, verdict_line
+from harness.report.rehearsal import SPOKEN, Rehearsal, Words, rehearsal_data, rehearsal_lines, verdict_line
 from harness.search import receipt, single_faults
 from harness.steps import ResumeRollout
 
@@ -58,7 +59,7 @@ def test_a_lost_disk_leaves_a_ghost_with_and_without_a_procedure() -> None:
     assert run.verdict is Verdict.STUCK
     found = Controls().judged(run)
     assert found.verdict is Verdict.LAID
-    assert "3 members at rest" in found.reasons[0]
+    assert mentions(found.reasons[0], "wipe", 3)
     assert found.reasons[1:] == run.reasons, "what happened stays told"
 
 
@@ -144,7 +145,7 @@ def test_automation_is_excused_only_when_the_members_are_changed(trouble: str) -
     assert Controls().reason(summary(f"20:before:{trouble}", FaultContext(3))) == ""
     for place in ("30:before", "31:after"):
         told = Controls().reason(summary(f"{place}:{trouble}", FaultContext(3, over=place == "31:after")))
-        assert "when the members are changed" in told
+        assert mentions(told, trouble)
 
 
 def test_a_pause_is_excused_when_the_run_has_let_the_rollout_go() -> None:
@@ -159,7 +160,7 @@ def test_a_pause_is_excused_when_the_run_has_let_the_rollout_go() -> None:
 def test_a_kick_beside_the_operators_is_laid_to_the_automation_that_comes_second() -> None:
     run = single_run.run(support_steps.hit(replace(REPLACE, pace=15.0), "from sb:during:auto-kick"))
     assert run.verdict is Verdict.UNSAFE
-    assert "while a kick is under way" in Controls().reason(run)
+    assert mentions(Controls().reason(run), "auto-kick")
     first = tuple(reason.replace(": automation kicks", ": operator kicks") for reason in run.reasons)
     assert Controls().reason(replace(run, reasons=first)) == ""
     assert Controls().reason(replace(run, reasons=(*run.reasons, "P2: 9 s: sb: 1 of 3 servers run"))) == ""
@@ -189,11 +190,9 @@ def test_a_tally_keeps_what_is_laid_to_the_fault_apart_and_names_it() -> None:
     assert [(laid.count, dict(laid.troubles)) for laid in tally.laid] == [(1, {"wipe": 1})]
     found = Rehearsal(REPLACE, "d", "here", Words("x"), tally, 2, 1, 1.0, "", 2)
     told = "\n".join(rehearsal_lines(found))
-    assert "broken by the fault alone" in told
+    assert SPOKEN[Verdict.LAID] in told
     assert f"9:during:wipe@{SECOND}" in told
-    assert verdict_line(found).endswith(
-        "none failed; in 1 of them, the fault also breaks a cluster without the procedure"
-    )
+    assert numbers_in(verdict_line(found)) == [2, 1], "two runs, no failure, and one attributed to the fault"
     assert rehearsal_data(found)["laidToTheFault"][0]["count"] == 1
     assert receipt.document(REPLACE, "d", tally, 2, 2, "", ["wipe"])["ends"]["laid"] == 1
 
@@ -203,9 +202,7 @@ def test_what_counts_and_what_is_laid_to_the_fault_are_both_told() -> None:
     for reasons in ((GHOST,), ("nb has no leader",)):
         tally.add(controls.judged(summary(f"9:during:wipe@{SECOND}", FaultContext(3, MEMBER), reasons=reasons)))
     found = Rehearsal(REPLACE, "d", "here", Words("x"), tally, 2, 1, 1.0, "", 2)
-    assert verdict_line(found).endswith(
-        " 1 failed; in 1 of them, the fault also breaks a cluster without the procedure"
-    )
+    assert numbers_in(verdict_line(found))[-2:] == [1, 1], "one run failed, and one is attributed to the fault"
 
 
 def test_a_disk_from_before_a_recovery_is_as_bad_after_it() -> None:

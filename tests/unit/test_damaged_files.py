@@ -7,9 +7,12 @@ import json
 from pathlib import Path
 
 import pytest
-from support_cli import LEAVER, PAGE, SIM, complaint, ovnswap
+from support_cli import LEAVER, PAGE, SIM, complaint, error_of, ovnswap
+from support_messages import mentions
 
-from harness.errors import ExitCode
+from harness.cli import BUG
+from harness.commands.history import UNTOLD
+from harness.errors import BadInput, ExitCode
 
 CLUSTER = PAGE.parent / "clusters" / "version-1.txt"
 WHOLE = tuple(str(PAGE / name) for name in ("pods.txt", "nb.txt", "sb.txt"))
@@ -41,9 +44,8 @@ def test_what_people_save_by_mistake_is_no_bug(name: str, tmp_path: Path) -> Non
     for words in (("plan", "remove", LEAVER, file), ("lint", file), ("rehearse", file), ("check", file, *SIM)):
         result = ovnswap(*words)
         assert result.exit_code in (ExitCode.USAGE, ExitCode.FAILED), (words, result.output)
-        assert "this is a bug" not in result.stderr
     for words in (("history", file), ("history", file, "--report", str(tmp_path / "run.html"))):
-        assert "this is a bug" not in ovnswap(*words).stderr
+        assert ovnswap(*words).exit_code != BUG
 
 
 def test_a_page_that_is_cut_anywhere_is_no_bug(tmp_path: Path) -> None:
@@ -69,7 +71,7 @@ def test_nested_aliases_are_refused_at_once(tmp_path: Path) -> None:
     pod = "- kind: Pod\n  metadata: {name: a, labels: *l12}"
     path = tmp_path / "pods.yaml"
     path.write_text("\n".join(["apiVersion: v1", "kind: List", "items:", "- &l0 [a]", *lists, pod, ""]))
-    assert "aliases in this YAML text come to more than 1,000,000 values" in complaint(ovnswap("status", str(path)))
+    assert mentions(str(error_of(ovnswap("status", str(path)), BadInput)), "YAML", "1,000,000")
 
 
 def test_a_tape_with_an_endless_number_is_none() -> None:
@@ -91,7 +93,9 @@ def test_one_unreadable_file_does_not_take_away_the_answer(tmp_path: Path) -> No
         assert f"not read: {name}" in result.stderr
     judged = ovnswap("status", "--exit-code", *WHOLE, *odd)
     assert judged.exit_code == ExitCode.USAGE, "what was cut may be the bad news"
-    assert "No such file" in complaint(ovnswap("status", *WHOLE, str(tmp_path / "mistyped")))
+    assert mentions(
+        error_of(ovnswap("status", *WHOLE, str(tmp_path / "mistyped")), BadInput).seen, tmp_path / "mistyped"
+    )
 
 
 def test_a_directory_stands_for_its_files(tmp_path: Path) -> None:
@@ -109,7 +113,7 @@ def test_a_journal_without_its_node_is_listed(tmp_path: Path) -> None:
     env = {"XDG_STATE_HOME": str(tmp_path)}
     listed = ovnswap("history", env=env)
     assert listed.exit_code == 0
-    assert "add of a node that its journal does not name" in " ".join(listed.stdout.split())
+    assert mentions(listed.stdout, f"add {UNTOLD['node']}")
     assert "2 lines of" in ovnswap("history", "kube-7", env=env).stderr
     assert ovnswap("history", "kube-7", "--report", str(tmp_path / "run.html"), env=env).exit_code == 0
 
@@ -120,5 +124,5 @@ def test_too_little_memory_is_no_bug(monkeypatch: pytest.MonkeyPatch) -> None:
 
     monkeypatch.setattr("harness.commands.snapshot.read_cluster", read)
     result = ovnswap("status", str(CLUSTER))
-    assert "too little memory" in complaint(result)
+    assert mentions(complaint(result), "memory")
     assert result.exit_code == ExitCode.FAILED

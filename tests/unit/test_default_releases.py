@@ -8,9 +8,11 @@ import sys
 from pathlib import Path
 
 import pytest
-from support_cli import LEAVER, SIM, complaint, ovnswap
+from support_cli import LEAVER, SIM, error_of, ovnswap
+from support_messages import mentions
 
 from harness.commands import gate
+from harness.errors import BadInput
 
 IN_USE = "Kubernetes 1.36, Kube-OVN v1.16.2, OVS 3.5"
 KEPT = "Kubernetes 1.20, Kube-OVN v1.13.15, OVS 3.1"
@@ -63,7 +65,7 @@ def test_a_plan_that_names_none_keeps_the_earlier_ones(tmp_path: Path, name: str
 def test_releases_that_are_none_are_bad_input(tmp_path: Path, lab: object) -> None:
     path = Path(saved(tmp_path / "plan.json"))
     path.write_text(json.dumps(json.loads(path.read_text()) | {"lab": lab}))
-    assert "is not a plan" in complaint(ovnswap("rehearse", str(path), "--calm"))
+    assert mentions(error_of(ovnswap("rehearse", str(path), "--calm"), BadInput).seen, path)
 
 
 def test_the_gate_begins_with_those_in_use_but_for_a_plan(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

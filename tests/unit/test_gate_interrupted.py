@@ -14,7 +14,6 @@ import psutil
 import pytest
 from support_cli import process
 
-from harness.errors import OvnswapError
 from harness.search import worker_pool
 
 
@@ -43,7 +42,7 @@ def _dies(number: int) -> int:
 
 
 def test_a_worker_that_is_killed_is_no_bug_and_the_others_end() -> None:
-    with pytest.raises(OvnswapError, match=r"a worker process was killed .*--jobs 1"):
+    with pytest.raises(worker_pool.WorkerKilled, match="--jobs 1"):
         list(worker_pool.ordered_map(_dies, [0, 1], 2))
 
 

@@ -6,7 +6,8 @@ from dataclasses import replace
 from pathlib import Path
 
 import pytest
-from support_cli import ROOT, complaint, ovnswap
+from support_cli import ROOT, error_of, ovnswap
+from support_messages import mentions
 from test_gate import ONE, exported, upstream
 
 from harness.commands.plays import of_procedure
@@ -94,16 +95,20 @@ def test_without_a_corpus_the_stage_says_so() -> None:
     found = gate(subject, Settings(budget=None, runs=1, replays=0, profiles=PROFILES[:1]))
     (stage,) = [stage for stage in found.stages if stage.name == "corpus"]
     assert stage.tried == 0
-    assert "there is no corpus (--corpus DIR)" in stage.words
+    assert mentions(stage.words, "--corpus DIR")
 
 
 def test_a_corpus_that_is_none_is_one_clear_line(tmp_path: Path) -> None:
-    for directory, words in ((tmp_path / "none", "is no directory"), (tmp_path, "has no known failures")):
-        result = ovnswap("gate", "guarded", "--corpus", str(directory))
-        assert result.exit_code == 2
-        assert words in complaint(result)
-    with pytest.raises(BadInput, match="no known failures"):
+    errors = [
+        error_of(ovnswap("gate", "guarded", "--corpus", str(directory)), BadInput)
+        for directory in (tmp_path / "none", tmp_path)
+    ]
+    with pytest.raises(BadInput) as empty:
         corpus_stage.read(tmp_path)
+    assert mentions(errors[0].seen, "--corpus", tmp_path / "none")
+    assert errors[0].seen.replace("/none", "") != empty.value.seen, "a missing directory is not an empty one"
+    assert errors[1].seen == empty.value.seen
+    assert mentions(empty.value.seen, "--corpus", tmp_path)
 
 
 def test_what_fits_no_cluster_of_an_entry_is_left_out() -> None:

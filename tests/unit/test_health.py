@@ -6,6 +6,7 @@ from collections.abc import Callable
 from dataclasses import replace
 
 import pytest
+from support_messages import addresses_in, mentions, unresponsive
 from support_views import Cluster, Server, healthy, names_of, server_id
 
 from harness.cluster import DATABASES, Database, ServerEntry, health
@@ -172,7 +173,7 @@ def test_a_removal_is_not_whole_while_a_survivor_still_lists_the_server() -> Non
     assert old.status is not None
     cluster = removed(healthy(3)).tell(Database.NB, B, servers=old.status.servers)
     reason = health.removed_everywhere(cluster.view(), Database.NB, "172.18.0.5")
-    assert reason == "nb server at 172.18.0.4 still has a server at 172.18.0.5"
+    assert addresses_in(reason) == ["172.18.0.4", "172.18.0.5"]
 
 
 def test_a_removal_is_not_whole_while_a_survivor_is_silent() -> None:
@@ -182,7 +183,7 @@ def test_a_removal_is_not_whole_while_a_survivor_is_silent() -> None:
     cluster.kill(D)
     reason = health.removed_everywhere(cluster.view(), Database.SB, "172.18.0.5")
     assert reason is not None
-    assert "172.18.0.6 does not answer" in reason
+    assert addresses_in(reason) == ["172.18.0.6"]
 
 
 def test_the_leavers_own_opinion_does_not_matter() -> None:
@@ -231,7 +232,7 @@ def test_two_servers_with_the_same_first_digits_are_told_apart_by_address() -> N
     c.sid = b.sid4 + c.sid[4:]
     cluster.kill(C)
     found = health.problems(cluster.view(), Database.NB)
-    assert any("172.18.0.5 does not answer" in problem for problem in found), found
+    assert unresponsive(cluster.view(), "172.18.0.5") in found
 
 
 # -- a second cluster ------------------------------------------------------------------------------------------------
@@ -263,7 +264,7 @@ def test_the_cluster_is_the_one_that_has_most_members() -> None:
 def test_a_server_of_another_cluster_is_a_problem_of_its_host_alone() -> None:
     view = founded(C).view()
     found = health.problems(view, Database.NB)
-    assert any(f"on {C} belongs to another cluster (new0)" in problem for problem in found)
+    assert any(mentions(problem, C, "new0") for problem in found)
     assert health.problems(view, Database.NB, ignore=("172.18.0.5",)) == []
 
 

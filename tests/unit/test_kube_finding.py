@@ -193,6 +193,6 @@ def test_a_client_that_is_too_old_is_named_before_anything_is_asked(
     version: str, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
     monkeypatch.setattr(api, "__version__", version)
-    with pytest.raises(BadInput, match=f"kubernetes is {version}, which is too old") as caught:
+    with pytest.raises(BadInput, match=version) as caught:
         api.connect(tmp_path / "none", "here")
     assert "kubernetes>=37" in caught.value.todo

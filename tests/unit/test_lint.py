@@ -9,13 +9,15 @@ from dataclasses import replace
 from pathlib import Path
 
 import pytest
-from support_cli import complaint, ovnswap
+from support_cli import complaint, error_of, ovnswap
 from support_documented_page import PAGES, build_page
+from support_messages import mentions
 from support_views import healthy
 from test_runbook import C, D, plans
 
 from harness import runbook
 from harness.cluster import ClusterView
+from harness.errors import BadInput
 from harness.lint import RULES, Finding, lint
 from harness.lint.plan_rules import PLAN_RULES
 from harness.report.markdown import runbook as markdown
@@ -188,7 +190,7 @@ def test_every_workload_that_carries_addresses_counts() -> None:
     (controller,) = (workload for workload in view.workloads if workload.name == "kube-ovn-controller")
     more = replace(view, workloads=(*view.workloads, replace(controller, name="ovn-ic-controller")))
     forgotten = [one.seen for one in found(OUT, more, C) if one.rule == "CLIENTS-FORGOTTEN"]
-    assert forgotten == ["OVN_DB_IPS of deployment/ovn-ic-controller is not changed"]
+    assert [mentions(seen, "OVN_DB_IPS", "deployment/ovn-ic-controller") for seen in forgotten] == [True]
 
 
 @pytest.mark.parametrize("page", PAGES)
@@ -336,7 +338,8 @@ def test_a_recovery_that_leaves_files_of_the_old_cluster(away: str, replicas: in
     (book,) = runbook.read(ANEW.format(away, replicas).encode(), "a.sh", view, "kube-ovn-control-plane")
     seen = {one.seen for one in lint(book, view) if one.rule == "OLD-FILES" and "nb_db" in one.seen}
     assert book.verb == "recover"
-    assert seen == ({f"{kept} keep ovnnb_db.db of the old cluster"} if kept else set())
+    named = [[node.name for node in view.nodes if mentions(text, node.name)] for text in seen]
+    assert named == ([kept.split(" and ")] if kept else [])
 
 
 LOOK = """All servers have to answer in both ('last msg' of a few seconds):
@@ -437,13 +440,15 @@ def test_one_procedure_of_a_page_with_both_can_be_chosen(tmp_path: Path) -> None
     path = write(tmp_path, OUT + "# bring it in\n## now\n" + IN)
     refused = ovnswap("lint", path, "--node", C, "--members", "5")
     assert refused.exit_code == 2
-    assert "has 2 procedures: remove from line " in complaint(refused)
+    assert mentions(complaint(refused), 2, "remove", "add", "--verb")
     both = json.loads(ovnswap("lint", path, "--node", C, "--members", "5", "--verb", "all", "-o", "json").stdout)
     assert [one["verb"] for one in both["procedures"]] == ["remove", "add"]
     one = json.loads(ovnswap("lint", path, "--node", C, "--members", "5", "--verb", "add", "-o", "json").stdout)
     assert [p["verb"] for p in one["procedures"]] == ["add"]
     missing = ovnswap("lint", write(tmp_path, OUT), "--node", C, "--verb", "add", "--members", "5")
-    assert "has no procedure to add a node" in complaint(missing)
+    error = error_of(missing, BadInput)
+    assert mentions(error.seen, "add")
+    assert mentions(error.todo, "--verb")
 
 
 def test_a_loop_of_links_and_a_directory_are_one_clear_line(tmp_path: Path) -> None:

@@ -21,6 +21,7 @@ from harness.procedures import mutations
 from harness.procedures.plan import Plan
 from harness.procedures.wanted import Wanted, make
 from harness.report.markdown import runbook as markdown
+from harness.steps import PauseRollout
 
 LEAVER, SPARE = "kube-ovn-control-plane3", "kube-ovn-control-plane4"
 VERBS = {
@@ -109,7 +110,7 @@ def test_a_section_that_is_missing_in_a_page_is_named(first_release: bool) -> No
     first, *sections = re.split(r"(?m)^(?=## )", page)
     place = next(place for place, text in enumerate(sections) if "pause ovn-central" in text)
     without = findings("".join([first, *sections[:place], *sections[place + 1 :]]))
-    assert ("BRAKES", "the plan has a step before this: pause ovn-central") in without
+    assert any(rule == "BRAKES" and seen.endswith(PauseRollout("ovn-central").title) for rule, seen in without)
 
 
 def test_a_changed_repair_is_warned_of() -> None:

@@ -51,7 +51,7 @@ def test_without_the_refusal_the_step_itself_stops_in_time() -> None:
     with closing(begun(30)) as lab:
         lab.wait(lambda: between_two(lab.view()), 60, "one new pod, and all Ready")
         plan = replace(guarded.remove(lab.view(), LAST), checks=())
-        with pytest.raises(StepFailed, match="would be deleted before the others"):
+        with pytest.raises(StepFailed, match=f"{LAST}.*kubectl delete pod"):
             Runner(lab, plan).run()
         assert not all_problems(lab.view())
 

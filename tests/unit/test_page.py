@@ -6,6 +6,7 @@ import re
 from dataclasses import replace
 
 import pytest
+from support_messages import mentions
 from support_page import A, B, Reader, page, recording
 
 from harness.cluster import Database
@@ -113,7 +114,8 @@ def test_below_zero_is_drawn_below_zero() -> None:
 
 
 def test_the_client_is_shown_where_nothing_was_acknowledged() -> None:
-    assert titles(timeline(recording()), "stalled") == ["0:19: nothing acknowledged for 12.0 s"]
+    (title,) = titles(timeline(recording()), "stalled")
+    assert mentions(title, "0:19", "12.0 s")
 
 
 def test_timeline_shows_quorum_loss_long_after_last_step() -> None:

@@ -11,6 +11,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 from support_golden import commands as transcript
+from support_messages import mentions, unresponsive
 
 from harness.cluster import DATABASES, ClusterView, Database, Fact, PeerConnection, health
 from harness.cluster.raft_status import parse, render
@@ -92,8 +93,8 @@ def test_every_server_is_a_voter_as_far_as_the_leader_tells() -> None:
 def test_what_was_not_seen_is_said() -> None:
     assumptions = pasted().assumptions
     assert len(assumptions) == 2, "few lines, that somebody reads"
-    assert assumptions[0].startswith("NODE_IPS is 172.18.0.3,172.18.0.5,172.18.0.4, and OVN_DB_IPS everywhere")
-    assert assumptions[1] == "not asked, but others hear from them: nb 4984, nb d64b, sb e9f7, sb 6e84"
+    assert mentions(assumptions[0], "NODE_IPS", "172.18.0.3,172.18.0.5,172.18.0.4", "OVN_DB_IPS")
+    assert mentions(assumptions[1], "nb 4984", "nb d64b", "sb e9f7", "sb 6e84")
 
 
 def test_a_derived_report_claims_no_more_than_is_known() -> None:
@@ -176,7 +177,7 @@ def test_a_server_that_the_leader_has_not_heard_is_not_alive(silent: str) -> Non
     assert silent != NB
     result = pasted(PODS, silent, SB)
     assert result.view.report(Database.NB, LEAVER) is None
-    assert health.problems(result.view, Database.NB) == ["nb server d64b at 172.18.0.5 does not answer"]
+    assert health.problems(result.view, Database.NB) == [unresponsive(result.view, "172.18.0.5")]
     assert guarded.remove(result.view, LEAVER).order.startswith("kick first")
     assert guarded.remove(result.view, "kube-ovn-control-plane3").refusals
     just = NB.replace("match_index=134 last msg 1084 ms ago\nstatus", "match_index=134 last msg 3583 ms ago\nstatus")
@@ -472,9 +473,9 @@ def test_what_nobody_said_is_unknown() -> None:
 
 
 def test_both_databases_are_needed() -> None:
-    assert "kubectl ko sb status" in refuses("no status of sb", PODS, NB).todo
-    assert "kubectl ko nb status" in refuses("no status of nb", PODS, SB).todo
-    with pytest.raises(BadInput, match="no status of nb"):
+    assert "kubectl ko sb status" in refuses("sb", PODS, NB).todo
+    assert "kubectl ko nb status" in refuses("nb", PODS, SB).todo
+    with pytest.raises(BadInput, match="kubectl ko nb status"):
         view_from_text(PODS, [])
 
 

@@ -9,6 +9,7 @@ from dataclasses import fields, replace
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
+from support_messages import mentions
 from support_views import healthy, names_of
 
 from harness.cluster import Database
@@ -195,4 +196,4 @@ def test_a_pod_that_was_rolled_gets_its_old_addresses_back_while_the_rollout_is_
     ]
     old = 'NODE_IPS="172.18.0.3,172.18.0.4,172.18.0.5" && kubectl rollout resume'
     assert [old in text for text in texts] == [True, True, True, False, True, True]
-    assert texts[3] == f"it is a member now: `ovnswap plan remove {D}` takes it out again"
+    assert mentions(texts[3], f"ovnswap plan remove {D}")

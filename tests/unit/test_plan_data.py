@@ -79,7 +79,7 @@ def test_the_node_of_a_plan_has_to_be_where_it_was(target, cluster, why):
 def test_what_is_wrong_with_a_saved_plan_is_named(edit, why):
     with pytest.raises(BadInput) as raised:
         load(json.dumps(plan_of(KICK).as_dict() | edit), "it")
-    assert raised.value.seen == f"it is not a plan: {why}"
+    assert raised.value.seen.endswith(f": {why}")
 
 
 @pytest.mark.parametrize(
@@ -211,5 +211,5 @@ def test_each_step_has_the_mistakes_that_change_it_and_a_name_of_its_own():
     assert mutations.mutated(plan, f"later {backup}#2", WELL).steps == (steps.Backup(NB), LISTS, steps.Backup(NB))
     assert mutations.mutated(plan, f"drop {backup}", WELL).steps == plan.steps[1:]
     for text in ("drop", f"hammer {backup}"):
-        with pytest.raises(BadInput, match="is no mutation"):
+        with pytest.raises(BadInput, match=", ".join(mutations.KINDS)):
             mutations.mutated(plan, text, WELL)

@@ -7,6 +7,7 @@ import subprocess
 from pathlib import Path
 
 import pytest
+from support_messages import mentions
 from support_views import healthy
 
 from harness.report.script import functions
@@ -102,7 +103,8 @@ def test_only_a_cluster_that_was_made_when_all_was_lost_may_be_stopped(tmp_path:
     status = f"Cluster ID: aaaa ({cluster})\\nRole: leader\\n"
     kubectl = f"*'get pod'*) echo '{PODS}' ;;\n*exec*) printf '{status}' ;;\n*scale*) echo stopped >&2; exit 1 ;;"
     said = run(tmp_path, f"stop_central nb sb{made.format(cluster)}", kubectl)
-    assert said == (["stopped"] if stops else ["NOT DONE: nb has a leader: nothing is lost"])
+    assert [line.partition(":")[0] for line in said] == ["stopped" if stops else "NOT DONE"]
+    assert stops or mentions(said[0], "nb", "leader")
 
 
 @pytest.mark.parametrize("at_once", [1, 2])

@@ -5,10 +5,11 @@ from __future__ import annotations
 from dataclasses import replace
 
 import pytest
+from support_messages import mentions
 from support_views import A, B, C, Cluster, D, healthy
 
 from harness.cluster import CENTRAL, ClusterView
-from harness.cluster.placement import is_reserved
+from harness.cluster.placement import OWN_LABEL, is_reserved
 from harness.cluster.preflight import Check
 from harness.procedures import guarded
 from harness.procedures.plan import Plan
@@ -76,7 +77,7 @@ def test_nobody_is_told_to_take_it_from_a_node_that_is_no_member() -> None:
     cluster = healthy(3, spares=1)
     cluster.label(D)
     finding = next(check for check in diagnose(placed_by(cluster, ROLE)) if check.id == "label")
-    assert "by a label of its own" in finding.todo
+    assert mentions(finding.todo, OWN_LABEL, "MASTER_NODES_LABEL")
     assert not finding.commands
 
 
@@ -94,7 +95,7 @@ def test_a_removal_ends_though_the_label_comes_back_at_once() -> None:
     for client in ("kube-ovn-controller", "ovs-ovn"):
         cluster.set_env(client, "OVN_DB_IPS", left)
     last = ConfirmEnd(("172.18.0.3", "172.18.0.4"))
-    assert "has the label" in str(last.pending(cluster.view()))
+    assert mentions(last.pending(cluster.view()), C)
     assert last.pending(placed_by(cluster, ROLE)) is None
 
 

@@ -6,6 +6,7 @@ from collections.abc import Callable
 from dataclasses import replace
 
 import pytest
+from support_messages import mentions
 from support_views import Cluster, central_pod, healthy, names_of
 
 from harness.cluster import ClusterView, Database
@@ -140,16 +141,17 @@ def test_another_node_half_out_or_half_in_is_refused_and_named() -> None:
         .rollout_halfway(tuple(f"172.18.0.{i}" for i in (3, 4, 5, 6)), ())
     )
     found = refused(plan_checks.halfway(out.view(), ()))
-    assert [check.seen for check in found] == ["kube-ovn-control-plane5 is a member and not in NODE_IPS"]
-    assert way_out(out.view(), found[0]).todo.endswith("if nobody is: ovnswap plan remove kube-ovn-control-plane5")
+    assert [(check.id, check.hosts) for check in found] == [("HALFWAY", ("172.18.0.7",))]
+    assert way_out(out.view(), found[0]).todo.endswith("ovnswap plan remove kube-ovn-control-plane5")
+    assert not any("NODE_IPS" in command for command in way_out(out.view(), found[0]).commands)
     edited = healthy(5).set_env("ovn-central", "NODE_IPS", "172.18.0.3,172.18.0.4,172.18.0.5,172.18.0.6")
     back = way_out(edited.view(), found[0])
-    assert "if kube-ovn-control-plane5 is to go: ovnswap plan remove kube-ovn-control-plane5" in back.todo
+    assert mentions(back.todo, "ovnswap plan remove kube-ovn-control-plane5")
     assert 'NODE_IPS="172.18.0.3,172.18.0.4,172.18.0.5,172.18.0.6,172.18.0.7"' in back.commands[0]
     assert refused(plan_checks.halfway(out.view(), ("172.18.0.7",))) == []
     into = healthy(3, 1).set_env("ovn-central", "NODE_IPS", "172.18.0.3,172.18.0.4,172.18.0.5,172.18.0.6")
     (come,) = refused(plan_checks.halfway(into.view(), ()))
-    assert "is in NODE_IPS and no member" in come.seen
+    assert (come.id, come.hosts) == ("HALFWAY", ("172.18.0.6",))
     assert 'NODE_IPS="172.18.0.3,172.18.0.4,172.18.0.5"' in way_out(into.view(), come).commands[0]
 
 
@@ -292,7 +294,7 @@ def test_a_live_member_that_lost_its_place_is_brought_back_first() -> None:
     cluster = healthy(3).crash(B).label(B, None)
     cluster.pods = [pod for pod in cluster.pods if pod.node != B]
     (check,) = guarded.remove(cluster.view(), B).refusals
-    assert check.todo.startswith(f"bring its server back, if {B} is alive")
+    assert mentions(check.todo, B)
     assert check.commands == (f"kubectl label node {B} kube-ovn/role=master",)
     view = cluster.set_env("ovn-central", "NODE_IPS", "172.18.0.3,172.18.0.5").view()
     silent = next(check for check in plan_checks.raft(view) if check.id == "ALIVE")
@@ -311,6 +313,6 @@ def test_a_pod_that_was_never_ready_is_starting_for_ten_minutes_only(age: float,
     cluster = healthy(3).crash(B)
     view = cluster.put_pod(cluster.pod_on(B).name, created=cluster.at - age).view()
     silent = next(check for check in plan_checks.raft(view) if check.id == "ALIVE")
-    assert ("wait until it is Ready" in silent.todo) is is_fresh
-    assert ("restart that pod" in silent.todo) is not is_fresh
+    assert mentions(silent.todo, "kubectl get pod -n kube-system -w") is is_fresh
+    assert mentions(silent.todo, 6643) is not is_fresh, "otherwise the advice is to check the Raft port"
     assert bool(plan_checks.starting(view, ("172.18.0.3",), cluster.node(B))) is is_fresh

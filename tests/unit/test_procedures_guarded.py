@@ -8,6 +8,7 @@ from dataclasses import dataclass, replace
 import pytest
 from support_executor import World
 from support_golden import check, render
+from support_messages import mentions, numbers_in
 from support_views import LABEL, Cluster, central_pod, healthy, names_of
 from support_worlds import Lab, Planner, end_of, finish, run, run_killed, run_rolls
 
@@ -23,6 +24,7 @@ from harness.runner import Runner
 from harness.steps import (
     ClearFiles,
     KeepPodForLast,
+    Label,
     MakeRoom,
     Remove,
     RestartOutdated,
@@ -178,9 +180,14 @@ def test_a_node_that_was_removed_is_not_called_dead() -> None:
     cluster = healthy(3, 1)
     for database in DATABASES:
         cluster.raft[database].remove(cluster.address(C))
-        assert "dead" not in guarded.replace(cluster.view(), C, D).order
-    assert guarded.replace(cluster.view(), C, D).order.startswith(f"{C} is out already: its pod first")
-    assert guarded.remove(cluster.view(), C).order == f"{C} is out already: what is left of its removal"
+    dead = healthy(3, 1).kill(C).view()
+    for removed, still_member in (
+        (guarded.replace(cluster.view(), C, D), guarded.replace(dead, C, D)),
+        (guarded.remove(cluster.view(), C), guarded.remove(dead, C)),
+    ):
+        assert mentions(removed.order, C)
+        assert removed.order != still_member.order
+    assert guarded.replace(cluster.view(), C, D).order.endswith(guarded.add(healthy(3, 1).view(), D).order)
 
 
 def test_who_is_left_alone_is_one_member() -> None:
@@ -257,26 +264,28 @@ def test_every_workload_with_the_addresses_is_updated_the_page_forgets_two() -> 
 
 def test_a_spare_is_cleared_before_it_is_labelled_and_a_member_that_is_in_already_is_not() -> None:
     plan = guarded.add(healthy(3, 1).view(), D)
-    titles = [step.title for step in plan.steps]
-    assert titles.index(f"clear the files on {D}") < titles.index(f"label {D}")
+    cleared = next(n for n, step in enumerate(plan.steps) if isinstance(step, ClearFiles) and step.node == D)
+    labels = [n for n, step in enumerate(plan.steps) if isinstance(step, Label) and step.node == D]
+    assert cleared < labels[0]
     again = guarded.add(healthy(4).set_env("ovs-ovn", "OVN_DB_IPS", "172.18.0.3").view(), D)
-    assert f"clear the files on {D}" not in [step.title for step in again.steps]
+    assert D not in [step.node for step in again.steps if isinstance(step, ClearFiles)]
 
 
 def test_three_that_become_two_are_told() -> None:
-    assert "tolerate no failure" in guarded.remove(healthy(3).view(), C).notes[0]
+    assert mentions(guarded.remove(healthy(3).view(), C).notes[0], 2, "ovnswap plan replace NODE --with SPARE")
     assert guarded.remove(healthy(5).view(), C).notes == ()
 
 
 @pytest.mark.parametrize(("members", "left"), [(3, "2 members would be left, which tolerate no failure"), (5, "4 ")])
 def test_a_member_replaces_nobody(members: int, left: str) -> None:
     cluster = healthy(members, 1)
-    with pytest.raises(BadInput, match=f"{C} can't replace {B}: it is a member already") as refused:
+    with pytest.raises(BadInput) as refused:
         guarded.replace(cluster.view(), B, C)
-    assert refused.value.why.startswith(left)
+    assert mentions(refused.value.seen, B, C)
+    assert numbers_in(refused.value.why)[0] == numbers_in(left)[0]
     assert f"--with {names_of(members + 1)[-1]})" in refused.value.todo
     cluster.kill(B)
-    with pytest.raises(BadInput, match="it is a member already"):
+    with pytest.raises(BadInput, match=f"--with {names_of(members + 1)[-1]}"):
         guarded.replace(cluster.view(), B, C)
 
 
@@ -495,7 +504,8 @@ def test_a_replacement_whose_leaver_is_out_and_newcomer_not_in_is_not_done() -> 
     """Automation has kicked the newcomer: the same command must not say that there is nothing to do."""
     plan = guarded.replace(half_replaced().view(), C, D)
     assert (plan.verb, plan.old is not None, plan.new is not None) == ("replace", True, True)
-    assert "is out already" in plan.order
+    assert mentions(plan.order, C)
+    assert not any(isinstance(step, Remove) for step in plan.steps)
     assert [step.node for step in plan.steps if isinstance(step, ClearFiles)][-1] == C
     kicked = half_replaced()
     kicked.put_pod(kicked.pod_on(D).name, ready=False, ready_since=None, restarts=3)
@@ -583,10 +593,10 @@ def test_a_member_without_a_node_object_is_called_by_its_address() -> None:
     assert plan.old is not None
     assert (plan.old.node, plan.old.address) == ("172.18.0.5", "172.18.0.5")
     assert not any("172.18.0.5" in getattr(step, "node", "") for step in plan.steps), "nothing is done to its node"
-    assert "clear the databases there" in plan.notes[0]
-    with pytest.raises(NothingToDo, match="neither a node nor a member"):
+    assert mentions(plan.notes[0], "172.18.0.5")
+    with pytest.raises(NothingToDo, match=r"172\.18\.0\.77"):
         guarded.remove(view, "172.18.0.77")
-    with pytest.raises(BadInput, match="neither a node nor a member"):
+    with pytest.raises(BadInput, match=r"172\.18\.0\.77.* -> ovnswap status"):
         guarded.add(view, "172.18.0.77")
 
 
@@ -631,7 +641,7 @@ def test_the_replacement_of_a_drained_dead_node_is_no_obstacle() -> None:
 def test_the_value_that_a_chart_would_put_back_is_named() -> None:
     cluster = healthy(3, 1).put_workload("ovn-central", managed_by="Helm")
     automation, note = guarded.replace(cluster.view(), C, D).notes
-    assert "MASTER_NODES in the values of Kube-OVN's chart (masterNodes in chart v2) to 172.18.0.3,172.18.0.4," in note
+    assert mentions(note, "MASTER_NODES", "masterNodes", "172.18.0.3,172.18.0.4,172.18.0.6")
     assert "--force-conflicts" in note
     assert guarded.replace(healthy(3, 1).view(), C, D).notes == (automation,)
-    assert "stop automation that kicks" in automation
+    assert mentions(automation, D)

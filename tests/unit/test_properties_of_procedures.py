@@ -7,6 +7,7 @@ from collections.abc import Callable
 
 import pytest
 from support_evidence import A, B, C, D, Files, address, contents
+from support_messages import mentions
 
 from harness.cluster import DATABASES, Database, NodeFiles
 from harness.cluster.client_history import History, Write
@@ -104,10 +105,11 @@ def test_files_that_a_fault_puts_back_on_a_cleared_node_have_not_stayed_behind()
         run = Run().act(without_third(), "remove_directory", THIRD)
         run.monitor.world.put_back[THIRD] = put_back
         told = run.at_end(without_third(), retired=(THIRD,), files=left)
-        assert any("left on the retired node" in words for words in told) == broken
+        assert any(mentions(words, "ovnnb_db.db", THIRD) for words in told) == broken
     never_cleared = Run()
     never_cleared.monitor.world.put_back[THIRD] = 5000.0
-    assert any("left on" in words for words in never_cleared.at_end(without_third(), retired=(THIRD,), files=left))
+    violations = never_cleared.at_end(without_third(), retired=(THIRD,), files=left)
+    assert any(mentions(words, "ovnnb_db.db", THIRD) for words in violations)
 
 
 # -- nothing is broken -------------------------------------------------------------------------------------------------

@@ -29,5 +29,5 @@ def test_margin_is_negative_once_quorum_is_lost() -> None:
 @pytest.mark.parametrize("members", [0, -1])
 def test_an_empty_configuration_has_no_majority(members: int) -> None:
     for count in (majority, lambda n: margin(0, n)):
-        with pytest.raises(ValueError, match=f"configuration of {members} servers has no majority"):
+        with pytest.raises(ValueError, match=rf"(?<![\d-]){members}\b"):
             count(members)

@@ -49,7 +49,7 @@ def test_no_recovery_is_granted_while_all_members_elect_a_leader() -> None:
 def test_without_a_copy_and_a_labelled_node_the_advice_begins_with_a_label() -> None:
     view = healthy(3).set_env("ovn-central", "NODE_IPS", "192.0.2.7").view()
     bare = replace(view, nodes=tuple(replace(node, labels={}) for node in view.nodes), pods=(), reports=())
-    with pytest.raises(BadInput, match="begin with empty databases: kubectl label node"):
+    with pytest.raises(BadInput, match=r"-> [^;]*kubectl label node.*ovnswap plan restore FILE"):
         make(Wanted("guarded", "recover", "", gone=("192.0.2.7",)), bare, lambda node: NodeFiles(node, ()))
 
 

@@ -8,6 +8,7 @@ from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
+from support_messages import mentions
 from support_views import A, B, C, D, E, healthy
 
 from harness import steps
@@ -127,7 +128,7 @@ def test_each_mutation_changes_its_plan_and_says_where_the_steps_are():
 
 def test_a_dead_member_is_only_kicked_if_another_one_is_dead_too():
     assert kick_one_of_several(healthy(5).kill(D).view(), D, nobody_looks) is None
-    assert kick_one_of_several(healthy(5).kill(D).kill(E).view(), D, nobody_looks).order.startswith(f"{E} is down, too")
+    assert mentions(kick_one_of_several(healthy(5).kill(D).kill(E).view(), D, nobody_looks).order, E)
 
 
 def test_where_sb_needs_the_node_whose_nb_has_founded_a_cluster_all_stop_together():
@@ -176,7 +177,7 @@ def test_the_question_which_copy_counts_names_them():
     view = healthy(3).view()
     copies = copy_on(A, commit=5, read=False), copy_on(B, index=8, commit=5), copy_on(C, index=4, commit=4)
     unknown = recover._unknown_terms(view, recover.Loss(NB, copies, (), 1, 2, True), "recover")
-    assert f"whether {A} or {B} or {C} has the best copy" in unknown.seen
+    assert mentions(unknown.seen, A, B, C)
     assert f"{B} leads a cluster of its own" in recover._which_counts(view, {NB: (copy_on(B, members=(B,)),)}).seen
 
 

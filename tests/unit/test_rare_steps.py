@@ -89,7 +89,7 @@ def test_the_leavers_pod_goes_when_it_is_next_or_the_last(number, victim, takes)
 def test_the_leaver_needs_no_label():
     view = healthy(3).label(C, None).crash(C).view()
     steps.RollNextPod(3, 3, leaver=AT[C]).tend(None, view)
-    with pytest.raises(StepFailed, match="has lost the label"):
+    with pytest.raises(StepFailed, match=f"kubectl label node {C} kube-ovn/role=master"):
         steps.RollNextPod(3, 3).tend(None, view)
 
 

@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 import pytest
-from support_cli import complaint, ovnswap
+from support_cli import error_of, ovnswap
+from support_messages import mentions
 from support_steps import at
 from support_views import healthy, names_of
 
-from harness.errors import NothingToDo
+from harness.errors import BadInput, NothingToDo
 from harness.procedures import guarded
 from harness.procedures.readdress import readdress
 
@@ -17,10 +18,10 @@ DELETED = ("--begin", f"node-deleted@{B}")
 
 
 def test_a_node_that_has_not_moved_is_left_alone():
-    with pytest.raises(NothingToDo, match="member already"):
+    with pytest.raises(NothingToDo, match=C):
         readdress(healthy(3).view(), C, guarded.Options())
     spare = ovnswap("plan", "readdress", D)
-    assert "is none that has moved" in complaint(spare)
+    assert error_of(spare, BadInput).todo.startswith(f"ovnswap plan add {D}")
 
 
 def test_a_node_at_another_address_comes_in_as_a_new_server():
@@ -40,4 +41,4 @@ def test_it_is_finished_by_the_same_command(arguments, place):
 
 
 def test_nobody_at_an_address_is_nothing_to_do():
-    assert "neither a node nor a member" in complaint(ovnswap("plan", "remove", "172.18.0.77"))
+    assert mentions(error_of(ovnswap("plan", "remove", "172.18.0.77"), NothingToDo).seen, "172.18.0.77")

@@ -6,6 +6,7 @@ from contextlib import suppress
 from dataclasses import replace
 
 import pytest
+from support_messages import mentions
 
 from harness import executors
 from harness.cluster import Database, DatabaseCopy
@@ -114,7 +115,8 @@ def test_the_copy_of_the_newer_term_is_taken_though_it_is_shorter(lab):
         files = lab.files(node)
         return replace(files, copies=tuple(copy for copy in files.copies if copy.database is not NB))
 
-    with pytest.raises(BadInput, match=f"nb: it is not known whether .*{old}") as asked:
+    with pytest.raises(BadInput) as asked:
         recover(view, gone, "", without_nb)
+    assert mentions(asked.value.seen, "nb", old)
     assert "ovsdb-tool show-log" in asked.value.todo
     assert recover(view, gone, new, without_nb).target.node == new

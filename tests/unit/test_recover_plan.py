@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 import json
+import re
 from contextlib import closing
 from dataclasses import replace
 
 import pytest
 import support_steps
-from support_cli import complaint, ovnswap
+from support_cli import apply_without_loss, error_of, ovnswap
+from support_messages import labeled, mentions, numbers_in
 from support_views import healthy
 
 from harness import executors
@@ -16,7 +18,7 @@ from harness.cluster import DATABASES, Database, DatabaseCopy, Fact, NodeFiles, 
 from harness.cluster.database_copy import read_log
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.spec import ClusterSpec
-from harness.errors import BadInput
+from harness.errors import BadInput, NothingToDo, Refused
 from harness.procedures.recover import recover
 from harness.procedures.wanted import Wanted, make
 from harness.rehearsal.beginnings import begin
@@ -71,13 +73,13 @@ def test_the_log_of_a_file_tells_how_far_it_goes():
 
 
 def test_nothing_is_recovered_while_the_databases_have_leaders():
-    assert "no majority is lost" in complaint(ovnswap("plan", "recover"))
+    assert mentions(error_of(ovnswap("plan", "recover"), NothingToDo).seen, "nb", "sb")
 
 
 def test_who_may_come_back_is_waited_for():
     done = ovnswap("plan", "recover", *LOST)
     assert done.exit_code == 3
-    assert f"{B} and {C} may come back" in " ".join(done.stdout.split())
+    assert any(mentions(check, "REFUSED AWAY", B, C) for check in labeled(done.stdout, "check"))
     assert f"--gone {B} --gone {C}" in " ".join(done.stdout.split())
     half = ovnswap("plan", "recover", *LOST, "--gone", B)
     assert half.exit_code == 3
@@ -87,15 +89,13 @@ def test_who_may_come_back_is_waited_for():
 def test_a_written_plan_says_in_which_container_the_new_cluster_is_made(file, text, tmp_path):
     done = ovnswap("plan", "recover", *LOST, *GONE, "-f", str(tmp_path / file))
     assert done.exit_code == 0, done.output
-    assert (
-        f"On {A}, in a container of the ovn-central image that has the directory{text}" in (tmp_path / file).read_text()
-    )
+    assert re.search(rf"{A}\b.*\bcontainer\b.*{re.escape(text)}", (tmp_path / file).read_text())
 
 
 def test_a_majority_that_is_only_away_for_a_minute_is_not_recovered():
     done = ovnswap("apply", "recover", "--begin", f"restart@{B}", "--begin", f"restart@{C}")
     assert done.exit_code == 3
-    assert "nothing was changed" in done.stderr
+    assert mentions(error_of(done, Refused).seen, "AWAY")
 
 
 def test_a_leader_that_has_not_noticed_that_it_is_alone_is_waited_for():
@@ -106,7 +106,8 @@ def test_a_leader_that_has_not_noticed_that_it_is_alone_is_waited_for():
                 lab.inject(Fault(kind, (node,)))
         assert all(lab.view().leader(database) is not None for database in DATABASES)
         (check,) = make(Wanted("guarded", "recover", ""), lab.view(), lab.files).refusals
-        assert check.seen == f"nb: {A} leads, and only 1 of 3 members answers"
+        assert (check.id, numbers_in(check.seen)) == ("MAJORITY", [1, 3])
+        assert mentions(check.seen, "nb", A)
         lab.sleep(30.0)
         later = make(Wanted("guarded", "recover", ""), lab.view(), lab.files)
         assert not later.refusals
@@ -133,9 +134,9 @@ EMPTY_LEADER = ("--begin", f"node-loss@{B}", "--begin", f"wipe@{A}")
 
 
 def test_which_of_two_clusters_counts_is_asked():
-    said = complaint(ovnswap("plan", "recover", *EMPTY_LEADER, "--gone", B))
-    assert f"{C} may have rows that the cluster of {A} lacks" in said
-    assert f"--copy {C}" in said
+    error = error_of(ovnswap("plan", "recover", *EMPTY_LEADER, "--gone", B), BadInput)
+    assert mentions(error.seen, C, A)
+    assert mentions(error.todo, f"--copy {C}")
     repaired = ovnswap("plan", "repair", C, *EMPTY_LEADER)
     assert repaired.exit_code == 3
     assert "LAST-COPY" in repaired.stdout
@@ -146,7 +147,8 @@ def test_the_old_data_is_taken_and_what_was_written_since_is_backed_up():
     plan = json.loads(done.stdout)
     backups = [(step["database"], step.get("source")) for step in plan["steps"] if step["step"] == "Backup"]
     assert backups == [("nb", C), ("sb", C), ("nb", A), ("sb", A)]
-    assert any("in its backup, and nowhere else" in note for note in plan["notes"])
+    for database in DATABASES:
+        assert any(mentions(note, database, A, "backup") for note in plan["notes"])
 
 
 @pytest.mark.parametrize(("copy", "serves"), [(C, True), (A, False)])
@@ -168,10 +170,9 @@ def test_the_new_cluster_is_kept_though_two_nodes_have_servers_of_the_old_one():
     with closing(executors.create("sim", spec)) as lab:
         begin(lab, spec)
         plan = recover(lab.view(), (), A, lab.files)
-        assert [step.title for step in plan.steps if isinstance(step, Backup)] == [
-            f"back up {db} of {C}" for db in DATABASES
-        ]
-        assert f"the rows that {C} alone has are in its backup" in plan.notes[0]
+        backups = [(step.database, step.source) for step in plan.steps if isinstance(step, Backup)]
+        assert backups == [(database, C) for database in DATABASES]
+        assert mentions(plan.notes[0], C, "*.aside-TIME")
         run(lab, plan)
         assert not health.all_problems(lab.view())
         assert {node.name for node in lab.view().labelled()} == {A, B, C}
@@ -183,20 +184,21 @@ def test_a_copy_that_an_earlier_recovery_has_left_is_named():
     view = replace(view, reports=())
     kept = ("ovnnb_db.db", "ovnnb_db.db.last-copy-17", "ovnsb_db.db", "ovnsb_db.db.last-copy-18")
     files = {view.nodes[0].name: NodeFiles(view.nodes[0].name, kept)}
-    with pytest.raises(BadInput, match="no copy of nb and sb") as asked:
+    with pytest.raises(BadInput, match=r"\bnb\b.*\bsb\b") as asked:
         recover(view, (), "", files.get)
     assert "cp /etc/origin/ovn/ovnnb_db.db.last-copy-17 /etc/origin/ovn/ovnnb_db.db" in asked.value.todo
     beside = ("ovnnb_db.db", "ovnnb_db.db.backup-1766390000-ab12cd")
-    with pytest.raises(BadInput, match="no copy of nb and sb") as asked:
+    with pytest.raises(BadInput, match=r"\bnb\b.*\bsb\b") as asked:
         recover(view, (), "", lambda node: NodeFiles(node, beside))
     assert "cp /etc/origin/ovn/ovnnb_db.db.backup-1766390000-ab12cd /etc/origin/ovn/ovnnb_db.db" in asked.value.todo
-    assert "empty databases" not in asked.value.todo
-    with pytest.raises(BadInput, match="no copy of nb and sb") as asked:
+    assert "plan restore" not in asked.value.todo, "do not start with empty databases while a copy exists"
+    with pytest.raises(BadInput, match=r"\bnb\b.*\bsb\b") as asked:
         recover(view, (), "", lambda node: NodeFiles(node, ()))
     assert "plan restore" in asked.value.todo
-    with pytest.raises(BadInput, match="nobody has looked") as asked:
+    with pytest.raises(BadInput) as asked:
         recover(replace(view, pods=()), (), "", lambda _node: None)
-    assert "apply recover" in asked.value.todo
+    assert mentions(asked.value.seen, A, B, C)
+    assert asked.value.todo.startswith("ovnswap apply recover")
 
 
 def test_why_there_is_no_copy_is_said():
@@ -211,16 +213,19 @@ def test_why_there_is_no_copy_is_said():
         return said.value
 
     damaged = asked(replace(view, nodes=away), (B, C), ("ovnnb_db.db",))
-    assert damaged.seen == f"no copy of nb and sb could be read from ovnnb_db.db on {A}"
+    assert mentions(damaged.seen, "nb", "sb", "ovnnb_db.db", A)
     assert "-c ovn-central -- ovsdb-tool db-cid /etc/ovn/ovnnb_db.db;" in damaged.todo
     living = asked(replace(view, nodes=away), (A, B, C), None)
-    assert living.seen == f"--gone {A}: {A} can be reached, and nobody else has a copy of nb and sb"
-    assert living.todo == f"the same without --gone {A}"
+    assert mentions(living.seen, f"--gone {A}", "nb", "sb")
+    assert mentions(living.todo, f"--gone {A}")
+    assert not mentions(living.todo, B)
     waits = asked(replace(view, nodes=away), (B,), ())
     typed = f"ovnswap apply recover --gone {B} --gone {C}"
-    assert waits.todo == f"start {C}, and look again; where a disk is lost for good: {typed}"
+    assert mentions(waits.why, C)
+    assert mentions(waits.todo, typed)
     nothing = asked(replace(view, nodes=away), (B, C), ())
-    assert nothing.seen == "no copy of nb and sb is left on any node that can be reached"
+    assert mentions(nothing.seen, "nb", "sb")
+    assert not mentions(nothing.seen, A), "no file is reported as unreadable"
     assert 'NODE_IPS="172.18.0.3"; kubectl scale' in nothing.todo
     assert nothing.todo.endswith("ovnswap plan restore FILE")
 
@@ -228,10 +233,11 @@ def test_why_there_is_no_copy_is_said():
 def test_a_status_that_no_text_has_is_asked_for():
     view = healthy(3).kill(B).kill(C).leaderless(Database.NB).leaderless(Database.SB).view()
     view = replace(view, reports=tuple(one for one in view.reports if one.database is Database.NB))
-    with pytest.raises(BadInput, match=f"ovnswap apply recover --gone {B} --gone {C} looks"):
+    with pytest.raises(BadInput, match=f"-> ovnswap apply recover --gone {B} --gone {C} "):
         recover(view, (B, C), "", lambda _node: None)
-    with pytest.raises(BadInput, match=f"no status of sb from {A}") as asked:
+    with pytest.raises(BadInput) as asked:
         recover(replace(view, unknown=frozenset({Fact.STORAGE})), (B, C), "", lambda _node: None)
+    assert mentions(asked.value.seen, "sb", A)
     command = f"kubectl exec -n kube-system {view.pods_of('ovn-central')[0].name} -c ovn-central -- ovn-appctl"
     assert f"until {command} -t /var/run/ovn/ovnsb_db.ctl cluster/status OVN_Southbound" in asked.value.todo
 
@@ -246,8 +252,10 @@ def test_a_last_copy_of_an_earlier_recovery_protects_nobody():
         files = lab.files(node)
         return replace(files, names=(*files.names, "ovnnb_db.db.last-copy-17")) if node == B else files
 
-    with pytest.raises(BadInput, match="may have rows"):
+    with pytest.raises(BadInput) as asked:
         recover(lab.view(), (), "", look)
+    assert mentions(asked.value.seen, B, A)
+    assert mentions(asked.value.todo, f"--copy {B}")
 
 
 def test_the_only_member_is_not_replaced_where_a_kick_deletes_the_database():
@@ -257,7 +265,9 @@ def test_the_only_member_is_not_replaced_where_a_kick_deletes_the_database():
 
 
 def test_a_node_without_a_copy_can_not_be_chosen():
-    assert "has no copy" in complaint(ovnswap("plan", "recover", *LOST, *GONE, "--copy", B))
+    error = error_of(ovnswap("plan", "recover", *LOST, *GONE, "--copy", B), BadInput)
+    assert mentions(error.seen, B, "nb", "sb")
+    assert mentions(error.todo, f"--copy {A}")
 
 
 def test_of_two_clusters_without_a_leader_none_is_chosen_by_its_size():
@@ -279,9 +289,9 @@ def test_of_two_clusters_without_a_leader_none_is_chosen_by_its_size():
 
 
 def test_a_mistyped_name_is_not_taken_for_a_lost_node():
-    said = complaint(ovnswap("plan", "recover", *LOST, "--gone", "nosuch"))
-    assert "--gone nosuch: there is no such node" in said
-    assert B in said
+    error = error_of(ovnswap("plan", "recover", *LOST, "--gone", "nosuch"), BadInput)
+    assert mentions(error.seen, "--gone nosuch")
+    assert mentions(error.todo, B)
 
 
 def test_copies_that_the_start_script_has_set_aside_are_used():
@@ -310,10 +320,7 @@ def test_copies_that_the_start_script_has_set_aside_are_used():
 @pytest.mark.parametrize("moved", [(B, C), (A, B, C)])
 def test_members_with_new_addresses_can_not_run_and_their_copies_count(moved):
     begin = [word for node in moved for word in ("--begin", f"new-address@{node}")]
-    done = ovnswap("apply", "recover", *begin)
-    assert done.exit_code == 0, done.output
-    assert "no acknowledged row is lost" in done.stdout
-    assert "end:     in order" in done.stdout
+    apply_without_loss("recover", *begin)
 
 
 @pytest.mark.parametrize(("commit", "is_set_aside"), [(8, True), (156, False)])

@@ -7,11 +7,13 @@ from __future__ import annotations
 
 import re
 
-from support_cli import ROOT, complaint, ovnswap
+from support_cli import ROOT, error_of, ovnswap
 from support_golden import REWRITE
+from support_messages import mentions
 
 from harness.cluster import Versions
 from harness.cluster.spec import ClusterSpec
+from harness.errors import NothingToDo
 from harness.procedures.wanted import Wanted
 from harness.rehearsal import single_run
 from harness.rehearsal.case import Case
@@ -37,7 +39,7 @@ def judged(procedure: str, fault: str, release: str) -> str:
 
 
 def test_it_is_no_plan_while_nothing_is_lost() -> None:
-    assert "no majority is lost" in complaint(ovnswap("plan", "recover", "--procedure", "documented"))
+    assert mentions(error_of(ovnswap("plan", "recover", "--procedure", "documented"), NothingToDo).seen, "nb", "sb")
 
 
 def test_the_page_is_judged_like_our_recovery() -> None:

@@ -7,6 +7,7 @@ from pathlib import Path
 
 import pytest
 from support_cli import LEAVER, ovnswap
+from support_messages import labeled, mentions
 from support_page import Reader
 
 from harness.cluster.spec import ClusterSpec
@@ -30,7 +31,7 @@ def test_rehearse_prints_estimate_before_first_run(monkeypatch: pytest.MonkeyPat
     monkeypatch.setattr(rehearse, "estimate_simulated", lambda *_: Estimate(1.2, 2))
     result = ovnswap("rehearse", "remove", LEAVER, "--runs", "1000")
     assert result.exit_code == 99
-    assert "1,000 runs take about 10 min" in result.stderr
+    assert mentions(labeled(result.stderr, "expected")[0], "1,000", "10 min")
 
 
 def test_replay_command_keeps_file_name_with_spaces() -> None:

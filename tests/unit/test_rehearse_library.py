@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import pickle
+import re
 from collections.abc import Iterable, Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import closing
@@ -10,6 +11,7 @@ from dataclasses import replace
 from typing import Any
 
 import pytest
+from support_messages import numbers_in
 
 from harness import ClusterSpec, Plan, Tape, create_cluster, procedures, rehearse
 from harness.errors import BadInput, OvnswapError, PlanStale, WaitTimeout
@@ -46,14 +48,14 @@ def test_any_executor_makes_the_same_runs() -> None:
 
 
 def test_a_plan_for_another_cluster_is_not_rehearsed() -> None:
-    with pytest.raises(PlanStale, match="not those for the lab") as other:
+    with pytest.raises(PlanStale, match=planned(members=5).digest) as other:
         rehearse(planned(members=5), jobs=1)
-    with pytest.raises(PlanStale, match="not in the lab") as smaller:
+    with pytest.raises(PlanStale, match=re.escape(planned().old.address)) as smaller:
         rehearse(planned(), cluster=ClusterSpec(members=2), jobs=1)
     for stale in (other, smaller):
         assert "cluster=ClusterSpec(" in stale.value.todo
         assert "--" not in stale.value.todo, "nobody has typed a command"
-    with pytest.raises(BadInput, match="no fault 'crush'"):
+    with pytest.raises(BadInput, match="'crush'"):
         rehearse(planned(), faults=["crush"])
 
 
@@ -122,7 +124,8 @@ def test_a_lab_that_does_not_form_is_a_lost_run(monkeypatch: pytest.MonkeyPatch)
     monkeypatch.setattr(shared_way, "run", lambda *_: None)
     good = 2
     found = rehearse(planned(), jobs=1, **SOME)
-    assert found.stopped == "lost (the lab did not form: waited 30 s for a leader): 4 of 6 runs"
+    assert str(WaitTimeout("a leader", 30.0)) in found.stopped
+    assert numbers_in(found.stopped) == [30, 4, 6]
     assert (found.verdict, found.tally.runs) == ("passed", 2)
     good = 0
     assert rehearse(planned(), jobs=1, **SOME).verdict == "nothing"

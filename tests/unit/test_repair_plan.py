@@ -6,7 +6,8 @@ import json
 from dataclasses import replace
 
 import pytest
-from support_cli import complaint, ovnswap
+from support_cli import apply_without_loss, error_of, ovnswap
+from support_messages import labeled, mentions
 from support_views import Cluster, healthy, names_of
 
 from harness.cluster import ClusterView, Database, Fact, Workload
@@ -122,8 +123,8 @@ def test_it_is_refused_while_another_member_is_down():
 
 
 def test_it_is_refused_without_a_leader_and_on_a_dead_node():
-    assert any("has no leader" in one for one in refused(healthy(3).leaderless(NB)))
-    assert any("is not Ready" in one for one in refused(healthy(3).kill(C)))
+    assert any("nb has no leader" in one for one in refused(healthy(3).leaderless(NB)))
+    assert any(mentions(one, C, "Ready") for one in refused(healthy(3).kill(C)))
 
 
 def test_a_release_that_deletes_databases_after_a_kick_is_refused():
@@ -141,7 +142,8 @@ def test_a_file_stays_while_its_server_is_configured():
     step = next(one for one in repair(view, C).steps if isinstance(one, SetAside))
     problem = step.blocked(view)
     assert problem is not None
-    assert "still a member" in problem.seen
+    assert mentions(problem.seen, step.address, "nb")
+    assert mentions(problem.todo, f"ovnswap plan repair {C}")
 
 
 def test_the_plan_can_be_saved_and_read():
@@ -151,20 +153,17 @@ def test_the_plan_can_be_saved_and_read():
 
 
 def test_the_command_repairs_a_lab_that_begins_broken():
-    done = ovnswap("apply", "repair", B, "--begin", f"kicked@{B}")
-    assert done.exit_code == 0, done.output
-    assert "no acknowledged row is lost" in done.stdout
-    again = ovnswap("plan", "repair", B)
-    assert "both servers" in complaint(again)
+    apply_without_loss("repair", B, "--begin", f"kicked@{B}")
+    assert mentions(error_of(ovnswap("plan", "repair", B), NothingToDo).seen, B)
 
 
 @pytest.mark.parametrize("wrong", ["wipe", "nb-damaged"])
 def test_what_was_written_to_a_cluster_that_the_first_node_founded_is_said_to_be_in_its_file(wrong):
     done = ovnswap("apply", "repair", A, "--begin", f"{wrong}@{A}")
     assert done.exit_code == 0, done.output
-    assert "no acknowledged row is lost" in done.stdout
-    assert f"rows that clients wrote to the other cluster of nb are in {A}: ovnnb_db.db.aside-1" in done.stdout
-    assert "restart kube-ovn-controller" in done.stdout
+    assert not labeled(done.stdout, "LOST")
+    apart = labeled(done.stdout, "apart")
+    assert any(mentions(text, "nb", A, "ovnnb_db.db.aside-1", "kube-ovn-controller") for text in apart)
 
 
 def test_the_documentations_repair_is_there_to_be_compared_with():

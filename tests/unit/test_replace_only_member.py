@@ -5,8 +5,11 @@ from __future__ import annotations
 import json
 
 import pytest
-from support_cli import complaint, ovnswap
+from support_cli import apply_without_loss, error_of, ovnswap
+from support_messages import mentions
 from support_steps import at
+
+from harness.errors import BadInput
 
 OLD, NEW = "kube-ovn-control-plane", "kube-ovn-control-plane2"
 REPLACE = (OLD, "--with", NEW, "--members", "1", "--spares", "1")
@@ -27,10 +30,8 @@ def test_the_newcomer_votes_before_the_old_one_leaves():
 
 
 def test_it_is_done_in_a_lab():
-    done = ovnswap("apply", "replace", *REPLACE, "--accept-stall")
-    assert done.exit_code == 0, done.output
-    assert "1 members (172.18.0.4)" in done.stdout
-    assert "no acknowledged row is lost" in done.stdout
+    run = apply_without_loss("replace", *REPLACE, "--accept-stall")
+    assert run["end"]["members"] == {"nb": ["172.18.0.4"], "sb": ["172.18.0.4"]}
 
 
 @pytest.mark.parametrize("place", ["confirm NODE_IPS:before", "from sb:before", "last clear the files:during"])
@@ -42,4 +43,5 @@ def test_a_run_that_was_cut_off_is_finished_by_the_same_command(place):
 
 
 def test_nobody_else_is_there_to_take_over():
-    assert "can't replace itself" in complaint(ovnswap("plan", "replace", OLD, "--with", OLD, "--members", "1"))
+    error = error_of(ovnswap("plan", "replace", OLD, "--with", OLD, "--members", "1"), BadInput)
+    assert mentions(error.todo, f"remove {OLD}", f"add {OLD}")

@@ -14,6 +14,7 @@ from pathlib import Path
 
 import pytest
 from rich.console import Console
+from support_messages import mentions, numbers_in
 from support_views import Cluster, healthy, names_of, page_cluster
 
 from harness.cluster import DATABASES, ClusterView, Database, NodeFiles
@@ -35,7 +36,7 @@ from harness.report.typed import typed_lines, typed_steps, undone
 from harness.report.wording import margins, safe_points
 from harness.runbook import saved
 from harness.runner import Progress
-from harness.steps import ClearFiles, Kick, Remove, Step
+from harness.steps import ClearFiles, Kick, ListPods, Remove, ShowStatus, Step, Unlabel
 from harness.steps.base import REGISTRY
 from harness.steps.by_hand import KickSilent
 from harness.steps.lines import set_aside
@@ -101,10 +102,10 @@ def test_the_worst_instant_is_shown_only_where_it_is_lower() -> None:
 
 def test_a_look_is_as_safe_as_the_change_before_it() -> None:
     plan, _ = made("documented remove")
-    safe = dict(zip((step.title for step in plan.steps), safe_points(plan.steps), strict=True))
-    assert safe["list the pods"]
-    assert not safe["show sb status"], "nb has one member less than sb"
-    assert safe[f"unlabel {B}"]
+    safe = dict(zip(plan.steps, safe_points(plan.steps), strict=True))
+    assert safe[ListPods()]
+    assert not safe[ShowStatus(Database.SB)], "nb has one member less than sb"
+    assert [is_safe for step, is_safe in safe.items() if isinstance(step, Unlabel)] == [True]
 
 
 @pytest.mark.parametrize("nasty", ["a\nb", "a\x1b[31mb", "a\x00b", "a\u2028b", "a\rb"])
@@ -156,9 +157,8 @@ def test_steps_of_a_script_may_be_removed_and_not_changed() -> None:
 
 def test_a_script_for_a_lab_says_so() -> None:
     plan, view = made("guarded remove")
-    text = script(plan, plan.forecast(view), view, lab="a simulated lab")
-    assert "\n# lab:     a simulated lab: this plan is for no real cluster\n" in text
-    assert "for no real cluster" in runbook(plan, plan.forecast(view), view, "a simulated lab")
+    assert "\n# lab:     lab-7" in script(plan, plan.forecast(view), view, lab="lab-7")
+    assert "lab-7" in runbook(plan, plan.forecast(view), view, "lab-7")
 
 
 @pytest.fixture
@@ -204,7 +204,7 @@ def test_the_pages_script_asks_after_every_command_and_stops_when_nobody_answers
     """It has no looks of its own. Scripts of guarded plans: tests/truth/test_script.py."""
     code, seen = run_script(script_of("documented remove"), kubectl, answers=3)
     assert code != 0
-    assert "STOPPED at step 3" in seen
+    assert re.search(r"STOPPED\D+3\b", seen)
     assert [line.partition(" ")[2] for line in asked(kubectl)] == [
         "-n kube-system get pod -o wide",
         "ko nb status",
@@ -215,7 +215,7 @@ def test_the_pages_script_asks_after_every_command_and_stops_when_nobody_answers
 def test_the_pages_script_comes_to_its_end_and_removes_no_file_here(kubectl: Path) -> None:
     code, seen = run_script(script_of("documented remove"), kubectl, answers=100)
     assert code == 0, seen
-    assert "All 16 steps are done." in seen
+    assert numbers_in(seen.strip().splitlines()[-1]) == [16]
     assert len(asked(kubectl)) == 15, "every command of the page but the rm"
 
 
@@ -350,8 +350,8 @@ def test_of_many_workers_a_few_are_shown() -> None:
     shown = [row[0] for row in text.node_rows(found)]
     assert {A, B, C} < set(shown)
     assert len(shown) == 3 + text.SPARES
-    assert "and 480 more nodes that have nothing of ovn-central" in "\n".join(text.status_lines(found))
-    assert "and 480 more nodes" in drawn(tables.status(text.status_lines(found)), 200)
+    assert mentions("\n".join(text.status_lines(found)), 480, "-o json")
+    assert mentions(drawn(tables.status(text.status_lines(found)), 200), 480)
 
 
 @pytest.mark.parametrize("width", [40, 100])
@@ -456,7 +456,9 @@ def test_files_of_a_node_that_is_no_member_are_a_warning() -> None:
     left = NodeFiles(D, ("ovnnb_db.db", "ovnsb_db.hdr"))
     found = overview(view, {D: left, A: NodeFiles(A, ("ovnnb_db.db", "ovnsb_db.db"))})
     assert [row[8] for row in text.node_rows(found)] == ["nb,sb", "?", "?", "nb,sb.hdr"]
-    assert [check.seen for check in found.findings] == [f"ovnnb_db.db, ovnsb_db.hdr on {D}, which is no member"]
+    (finding,) = found.findings
+    assert finding.verdict == "warn"
+    assert mentions(finding.seen, "ovnnb_db.db", "ovnsb_db.hdr", D)
 
 
 def test_a_better_release_is_not_what_comes_next() -> None:
@@ -471,7 +473,8 @@ def test_an_installation_of_another_kind_is_not_called_unsafe() -> None:
     reason = ("one replica on a volume", "it has no raft", "replace it as the chart does")
     workloads = tuple(replace(one, unsupported=reason if one.name == "ovn-central" else ()) for one in view.workloads)
     found = overview(replace(view, workloads=workloads))
-    assert headline(found)[0].startswith("not for ovnswap: one replica on a volume")
+    assert reason[0] in headline(found)[0]
+    assert "safe to work" not in headline(found)[0]
 
 
 # -- live -------------------------------------------------------------------------------------------------------------
@@ -490,8 +493,8 @@ def test_plain_lines() -> None:
         reporter(progress(plan, 1, "waiting", "nb has no leader"))
         reporter(progress(plan, 1, "done", "two\nlines"))
     assert lines == [
-        "[  12.0 s]  1/25 waiting  check nb and sb on every member [nb 1 sb NO QUORUM]: nb has no leader",
-        "[  12.0 s]  1/25 done     check nb and sb on every member [nb 1 sb NO QUORUM]: two",
+        f"[  12.0 s]  1/25 waiting  {plan.steps[0].title} [nb 1 sb NO QUORUM]: nb has no leader",
+        f"[  12.0 s]  1/25 done     {plan.steps[0].title} [nb 1 sb NO QUORUM]: two",
     ]
 
 

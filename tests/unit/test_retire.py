@@ -8,14 +8,15 @@ import subprocess
 from contextlib import closing
 
 import pytest
-from support_cli import LEAVER, complaint, ovnswap
+from support_cli import LEAVER, error_of, ovnswap
+from support_messages import mentions
 from support_views import healthy, names_of
 
 from harness import executors
 from harness.cluster import Database
 from harness.cluster.chassis import removal
 from harness.cluster.spec import ClusterSpec
-from harness.errors import NothingToDo
+from harness.errors import BadInput, NothingToDo
 from harness.procedures import guarded
 from harness.procedures.plan import load
 from harness.procedures.retire import retire
@@ -41,7 +42,8 @@ def test_it_begins_with_the_removal_and_ends_with_the_node():
 def test_a_member_stays_in_kubernetes(step):
     problem = step.blocked(healthy(3).view())
     assert problem is not None
-    assert "may still be a member of nb and sb" in problem.seen
+    assert mentions(problem.seen, "nb", "sb")
+    assert mentions(problem.todo, f"ovnswap plan remove {step.address}")
 
 
 def test_a_machine_that_runs_is_not_forgotten():
@@ -55,15 +57,15 @@ def test_a_person_is_told_what_to_type():
     """A user's cluster has no commands for a node: the step waits."""
     view = healthy(3, spares=1).view()
     spare = view.nodes[3]
-    assert "please type: kubectl drain" in DrainNode(spare.name, spare.address).pending(view)
+    assert f"kubectl drain {spare.name}" in DrainNode(spare.name, spare.address).pending(view)
     assert "systemctl stop kubelet" in StopMachine(spare.name, spare.address, "/etc/origin/ovn").pending(view)
-    assert "please type: kubectl delete node" in ForgetNode(spare.name, spare.address).pending(view)
+    assert f"kubectl delete node {spare.name}" in ForgetNode(spare.name, spare.address).pending(view)
 
 
 def test_what_is_left_of_it():
     spare = retire(healthy(3, spares=1).view(), names_of(4)[3], guarded.Options())
     assert tuple(map(type, spare.steps)) == LAST, "it is no member any more"
-    with pytest.raises(NothingToDo, match="there is no node"):
+    with pytest.raises(NothingToDo, match=r"\bgone\b"):
         retire(healthy(3).view(), "gone", guarded.Options())
 
 
@@ -71,7 +73,7 @@ def test_the_command_does_all_of_it_in_a_lab():
     done = ovnswap("apply", "remove", LEAVER, "--from-kubernetes")
     assert done.exit_code == 0, done.output
     assert f"delete node {LEAVER}" in done.stderr
-    assert "there is no node" in complaint(ovnswap("plan", "remove", "gone", "--from-kubernetes"))
+    assert mentions(error_of(ovnswap("plan", "remove", "gone", "--from-kubernetes"), BadInput).seen, "gone")
 
 
 def test_of_a_deleted_node_the_member_and_the_chassis_are_left():

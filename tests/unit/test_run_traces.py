@@ -157,7 +157,8 @@ def test_each_attempt_has_its_own_steps_and_the_one_that_is_under_way_counts():
     recorder.told(progress("started", 2))
     whole = recorder.recording("sim", "", ())
     found = [[(step.number, step.title, step.outcome) for step in attempt.steps] for attempt in whole.attempts]
-    assert (found, whole.ended) == ([[(1, "list the pods", "failed")], [(2, "list the pods", "begun")]], 0.0)
+    title = progress("started").step.title
+    assert (found, whole.ended) == ([[(1, title, "failed")], [(2, title, "begun")]], 0.0)
     assert recorder.recording("sim", "", ()).attempts == whole.attempts
 
 

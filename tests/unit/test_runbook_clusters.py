@@ -9,6 +9,7 @@ from types import SimpleNamespace
 
 import pytest
 from support_cli import ovnswap
+from support_messages import addresses_in, mentions
 
 from harness import executors, runbook
 from harness.cluster import Database
@@ -97,7 +98,8 @@ def test_a_rule_fires_only_for_what_is_true_there() -> None:
         assert book.unclear == ()
         rules[text] = {found.rule: found.seen for found in lint(book, view)}
     assert not {"NODE-IPS", "REPLICAS", "NOT-UNDERSTOOD"} & set(rules[OUT])
-    assert rules[OUT + STATUS]["WRONG-SERVER"] == "10.20.0.11 is kicked from sb, and 10.20.0.12 is to leave"
+    assert addresses_in(rules[OUT + STATUS]["WRONG-SERVER"]) == ["10.20.0.11", "10.20.0.12"]
+    assert mentions(rules[OUT + STATUS]["WRONG-SERVER"], "sb")
 
 
 def test_on_another_lab_the_nodes_of_the_same_parts_have_its_names_and_ids() -> None:

@@ -4,6 +4,7 @@ import json
 
 import pytest
 from support_cli import ROOT, ovnswap
+from support_messages import labeled
 
 from harness import runbook
 from harness.runbook.clusters import ToldNodes
@@ -98,7 +99,7 @@ def test_a_page_that_names_its_release_is_tried_on_it(tmp_path):
 def test_a_rollback_is_no_second_procedure(tmp_path):
     back = "\n## 5. 回滚\n\n### 标签\n\n```\n# 恢复\nkubectl label node sh-m3 kube-ovn/role=master\n```\n"
     assert errors(tmp_path, REPLACE + back) == []
-    assert "page.md:61: the rollback is not judged" in ovnswap("lint", str(tmp_path / "page.md")).stderr
+    assert any("page.md:61: " in note for note in labeled(ovnswap("lint", str(tmp_path / "page.md")).stderr, "note"))
     assert [one.verb for one in runbook.written_for(back.encode(), "a.md")] == ["add"]
     assert errors(tmp_path, f"{REPLACE}{back}## 6. 清理\n\n    ssh sh-m1 rm -rf /etc/origin/ovn\n")
 

@@ -7,15 +7,17 @@ from dataclasses import replace
 
 import pytest
 from support_cli import ROOT
+from support_messages import mentions, numbers_in
 
 from harness import executors, runbook
 from harness.commands.plays import of_procedure
 from harness.gate.cluster_matrix import PROFILES
-from harness.gate.control import excuse
+from harness.gate.control import NOT_DONE, excuse
 from harness.gate.gate import Settings
 from harness.gate.stages import fits
 from harness.gate.subject import of_file
 from harness.gate.verdict import FAILED, NOTHING, PASSED, ways
+from harness.lab_api.scripts import PLAYED
 from harness.lint import ERROR, lint
 from harness.rehearsal import single_run
 from harness.rehearsal.case import PlannedFault
@@ -95,7 +97,8 @@ def test_a_script_for_a_broken_cluster_is_played_behind_its_own_check() -> None:
     """Its node is the first of NODE_IPS here: without its file, and cut off, it founds a new cluster."""
     (subject,) = of_file((RUNBOOKS / "repair-file.sh").read_bytes(), "repair-file.sh")
     found = of_procedure(subject, Settings(budget=None, runs=1, replays=0, profiles=PROFILES[:1]))
-    assert found.way == "played, also behind line 5, where it stops here"
+    assert found.way.startswith(PLAYED)
+    assert numbers_in(found.way) == [5]
     assert [(story.words[:3], story.stages) for story in found.stories] == [("S15", ("pairs",))]
 
 
@@ -113,6 +116,13 @@ def test_the_first_node_founds_a_cluster_if_its_pod_is_back_before_nb_has_a_new_
     assert any("sb has 2 cluster ids" in reason for reason in run.reasons) is founds
 
 
+class NoControls:
+    """Control runs that exempt no failure, so that only the gate's own rules can exempt one."""
+
+    def reason(self, _run: object) -> str:
+        return ""
+
+
 @pytest.mark.parametrize(
     ("node", "more", "excused"),
     [("edge-b", (), True), ("192.168.70.3", (), False), ("edge-b", ("P5: a file is left",), False)],
@@ -125,12 +135,13 @@ def test_a_repair_need_not_end_where_its_own_node_is_gone_for_good(
     case = replace(subject.case(shape), hits=(PlannedFault.parse(f"9:before:node-loss@{node}"),))
     run = single_run.run(case)
     assert case.wanted.node == "edge-b"
-    stuck = replace(run, verdict=Verdict.STUCK, reasons=("L2: neither done nor refused: stopped: waited", *more))
+    stuck = replace(run, verdict=Verdict.STUCK, reasons=(f"{NOT_DONE}: stopped: waited", *more))
     if node == "edge-b":
         assert run.verdict is Verdict.STUCK
-        assert all(reason.startswith("L2: neither done nor refused") for reason in run.reasons)
+        assert all(reason.startswith(NOT_DONE) for reason in run.reasons)
     (story,) = ways([("faults", shape, stuck)])
-    assert ("no repair can be done" in excuse(story, "repair")) == excused
+    only_for_repair = excuse(story, "repair", NoControls()) != excuse(story, "add", NoControls())
+    assert only_for_repair == excused
 
 
 @pytest.mark.parametrize("fault", ["13:before:auto-kick", "12:before:node-loss@10.44.8.13"])
@@ -140,9 +151,9 @@ def test_a_runbook_may_stop_where_somebody_has_to_mend_something_else_first(faul
     shape = subject.shapes(PROFILES[:1])[0]
     run = single_run.run(replace(subject.case(shape), hits=(PlannedFault.parse(fault),), pace=60.0))
     (story,) = ways([("faults", shape, run)])
-    assert excuse(story, "add").startswith("it stops where")
+    assert excuse(story, "add", NoControls())
     (claims,) = ways([("faults", shape, replace(run, ends=("done",)))])
-    assert not excuse(claims, "add").startswith("it stops where")
+    assert not excuse(claims, "add", NoControls())
 
 
 def test_no_repair_in_place_is_tried_where_a_kick_deletes_databases() -> None:
@@ -150,4 +161,4 @@ def test_no_repair_in_place_is_tried_where_a_kick_deletes_databases() -> None:
     bad = next(one for one in PROFILES if one.kube_ovn == "v1.15.9")
     fitting, others = fits(subject, subject.shapes((PROFILES[0], bad)))
     assert {shape.versions.kube_ovn for shape in fitting} == {PROFILES[0].kube_ovn}
-    assert [(shape.versions, "upgrade it first" in reason) for shape, reason in others] == [(bad, True)]
+    assert [(shape.versions, mentions(reason, "v1.15.9", "NODE_IPS")) for shape, reason in others] == [(bad, True)]

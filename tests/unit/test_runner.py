@@ -11,6 +11,7 @@ from typing import ClassVar
 
 import pytest
 from support_executor import World
+from support_messages import numbers_in, unresponsive
 from support_views import LABEL, Cluster, healthy, names_of
 
 from harness.cluster import ClusterView, Database
@@ -21,6 +22,7 @@ from harness.executor import Executor, Reply
 from harness.procedures.plan import Plan
 from harness.runner import ATTEMPTS, PATIENCE, Pace, Progress, Runner, run
 from harness.runner.journal import FileJournal, MemoryJournal
+from harness.runner.runner import GO_ON
 from harness.steps import AwaitInOrder, Backup, Kick, Label, Problem, Remove, Scale, ShowStatus, Step
 
 A, B, C, D = names_of(4)
@@ -191,8 +193,8 @@ def test_a_run_that_stops_half_way_says_what_status_would_say_first() -> None:
     with pytest.raises(StepFailed) as failed:
         run(world, plan(Never()))
     (named,) = diagnose(world.view())
-    assert failed.value.todo == f"{named.brief}; then run the same command again: it goes on from here"
-    assert failed.value.todo.endswith("then run the same command again: it goes on from here")
+    assert failed.value.todo.startswith(f"{named.brief}; ")
+    assert failed.value.todo != GO_ON, "the finding replaces the general advice"
 
 
 def test_one_that_stays_false_is_refused_before_any_change_and_failed_after_one() -> None:
@@ -220,8 +222,8 @@ def test_looking_in_vain_before_any_change_is_a_refusal() -> None:
     world = still(healthy(3).kill(C))
     with pytest.raises(Refused) as caught:
         run(world, plan(AwaitInOrder(), Mark()))
-    assert "172.18.0.5 does not answer" in caught.value.seen
-    assert "nothing was changed" in caught.value.why
+    assert unresponsive(world.view(), "172.18.0.5") in caught.value.seen
+    assert caught.value.exit_code == ExitCode.REFUSED
     assert world.mutations == []
 
 
@@ -359,7 +361,7 @@ def interrupted(world: World, steps: Plan, when: Callable[[Progress], bool]) -> 
 
 def test_between_steps_it_says_where_it_stopped_and_that_this_is_safe() -> None:
     error, journal = interrupted(still(), plan(Mark(), Mark(), Mark()), lambda p: p.kind == "started" and p.number == 3)
-    assert error.seen == "stopped after step 2 of 3"
+    assert numbers_in(error.seen) == [2, 3]
     assert error.why == ""
     assert journal.events[-1] == {"event": "interrupted", "after": 2, "safe": True}
 
@@ -367,7 +369,7 @@ def test_between_steps_it_says_where_it_stopped_and_that_this_is_safe() -> None:
 def test_after_one_database_only_it_is_not_safe() -> None:
     steps = plan(Remove(NB, "172.18.0.5"), Remove(SB, "172.18.0.5"))
     error, journal = interrupted(still(), steps, lambda p: p.kind == "started" and p.number == 2)
-    assert "half of a change" in error.why
+    assert steps.steps[0].title in error.why
     assert journal.events[-1]["safe"] is False
     error, _ = interrupted(still(), plan(*steps.steps, Mark()), lambda p: p.kind == "started" and p.number == 3)
     assert error.why == ""
@@ -384,8 +386,8 @@ def test_within_a_step_it_is_not_safe() -> None:
     world = still()
     world.before = unanswered(world, takes_effect=False)
     error, journal = interrupted(world, plan(Remove(SB, "172.18.0.5")), lambda p: p.kind == "waiting")
-    assert error.seen == "stopped after step 0 of 1"
-    assert "was begun and is not done" in error.why
+    assert numbers_in(error.seen) == [0, 1]
+    assert Remove(SB, "172.18.0.5").title in error.why
     assert journal.events[-1]["safe"] is False
 
 

@@ -94,7 +94,7 @@ def test_a_run_that_loses_its_lock_holds_the_rollout_and_is_finished_by_the_next
     summary = rehearse(REMOVE, f"{step(REMOVE, 'roll pod 2 of 3')}:during:lost-lock")
     assert summary.verdict is Verdict.DONE, summary.reasons
     assert summary.ends[:2] == ("stopped", "done")
-    assert not [words for _, words in summary.story if "nobody holds it" in words]
+    assert not [words for _, words in summary.story if "kubectl rollout pause" in words]
 
 
 def test_a_kick_that_was_not_sent_for_want_of_the_lock_is_awaited_by_nobody() -> None:
@@ -134,9 +134,8 @@ def test_a_role_means_the_node_that_has_it_at_that_instant() -> None:
     ("role", "node"), [("leaver", THIRD), ("first", FIRST), ("sb-leader", FIRST), ("nb-follower", SECOND)]
 )
 def test_roles_of_a_removal(role: str, node: str) -> None:
-    assert any(
-        words.startswith(f"{node}: the servers are killed") for _, words in told(REMOVE, f"1:before:crash@{role}")
-    )
+    expected = f"{node}: {fault_catalogue.named('crash').words}"
+    assert any(words.startswith(expected) for _, words in told(REMOVE, f"1:before:crash@{role}"))
 
 
 def test_nobody_is_befallen_in_a_role_that_nobody_has() -> None:

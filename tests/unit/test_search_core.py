@@ -8,6 +8,7 @@ from dataclasses import replace
 
 import pytest
 import support_steps
+from support_messages import mentions
 
 from harness import executors
 from harness.cluster import ClusterView, health
@@ -129,7 +130,7 @@ def test_who_stays_cut_off_is_cut_off_again_and_nobody_else() -> None:
 )
 def test_an_excuse_names_who_was_left_broken(words: str, left: str, excused: bool) -> None:
     found = partial_heal.excuses(view(), (left,), SPARE, (words,))
-    assert found == ((f"{left} was left broken: {words}",) if excused else ())
+    assert [mentions(excuse, left, words) for excuse in found] == [True] * excused
     assert partial_heal.excuses(view(), (left,), SPARE, (words, "sb has no leader")) == ()
 
 

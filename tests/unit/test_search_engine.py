@@ -129,5 +129,6 @@ def test_a_fault_at_an_election_that_never_comes_changes_nothing() -> None:
 
 def test_the_operator_does_not_wait_for_an_election() -> None:
     assert str(PlannedFault.parse(f"3:elected:crash@{FIRST}")) == f"3:elected:crash@{FIRST}"
-    with pytest.raises(BadInput, match="can't wait for an election"):
+    assert PlannedFault.parse("3:before:operator-dies").trouble == "operator-dies"
+    with pytest.raises(BadInput, match="'3:elected:operator-dies'"):
         PlannedFault.parse("3:elected:operator-dies")

@@ -83,7 +83,7 @@ def test_a_variable_that_doubles_does_not_fill_the_memory(line: str, tmp_path: P
     for path in (script, page):
         result = ovnswap("lint", str(path))
         assert result.exit_code == 2
-        assert re.search(rf"{path.name}:\d+: .*a value of more than 4096 KiB", result.output), result.output
+        assert re.search(rf"{path.name}:\d+: .*\b4096 KiB", result.output), result.output
 
 
 def test_a_long_text_is_read_as_it_stands(tmp_path: Path) -> None:

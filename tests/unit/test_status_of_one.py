@@ -5,6 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 
 from support_cli import ovnswap
+from support_messages import mentions
 
 from harness.errors import ExitCode
 
@@ -14,7 +15,7 @@ TRANSCRIPT = Path(__file__).parents[1] / "transcripts" / "page" / "nb.txt"
 def test_one_answer_tells_what_it_can_and_what_is_missing() -> None:
     result = ovnswap("status", str(TRANSCRIPT))
     assert result.exit_code == ExitCode.OK
-    assert "nothing is known of sb and the pods" in result.stdout
+    assert mentions(result.stdout.partition("\n\n")[0], "sb", "pods")
     assert "unknown" in next(line for line in result.stdout.splitlines() if line.startswith("sb "))
 
 

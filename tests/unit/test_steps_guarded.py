@@ -9,6 +9,7 @@ from functools import partial
 
 import pytest
 from support_executor import World
+from support_messages import addresses_in, mentions, numbers_in, unresponsive
 from support_views import DIRECTORY, LABEL, Cluster, central_pod, healthy, names_of, server_id
 from support_worlds import Lab
 
@@ -55,6 +56,10 @@ COST = {rollout_order.DELETION_COST: str(rollout_order.KEEP_COST)}
 def seen(step: Step, cluster: Cluster) -> str:
     problem = step.blocked(cluster.view())
     return problem.seen if problem is not None else ""
+
+
+def is_blocked_by_unresponsive(step: Step, cluster: Cluster, node: str) -> bool:
+    return seen(step, cluster) == unresponsive(cluster.view(), cluster.address(node))
 
 
 def plan(*steps: Step) -> Plan:
@@ -109,7 +114,7 @@ def test_the_second_kick_does_not_wait_for_a_silent_member() -> None:
     assert Remove(NB, "172.18.0.5").pending(cluster.view()) is None
     assert seen(Remove(SB, "172.18.0.5"), cluster) == ""
     cluster.raft[SB].remove("172.18.0.5")
-    assert "does not answer" in str(Remove(SB, "172.18.0.5").pending(cluster.view()))
+    assert addresses_in(Remove(SB, "172.18.0.5").pending(cluster.view())) == [cluster.address(D)]
 
 
 def test_the_last_member_is_never_removed() -> None:
@@ -209,7 +214,7 @@ def test_await_in_order_lets_the_named_hosts_be() -> None:
 def test_await_not_ready() -> None:
     cluster = healthy(3)
     step = AwaitNotReady(C)
-    assert step.pending(cluster.view()) == f"pod {cluster.pod_on(C).name} is still Ready"
+    assert mentions(step.pending(cluster.view()), cluster.pod_on(C).name)
     assert step.pending(cluster.crash(C).view()) is None
     assert AwaitNotReady(D).satisfied(healthy(3, 1).view())
     pod = cluster.pod_on(C).name
@@ -259,7 +264,7 @@ def test_files_that_nobody_can_read_are_cleared_where_the_node_answers() -> None
     assert CLEAR.act(Unreadable(), gone(healthy(3)).view()) == Reply(0, "")
     assert cleared == [C]
     cleared.clear()
-    assert "can't be reached" in CLEAR.act(Unreadable(), gone(healthy(3).kill(C)).view()).text
+    assert mentions(CLEAR.act(Unreadable(), gone(healthy(3).kill(C)).view()).text, C, DIRECTORY)
     assert not cleared
 
 
@@ -298,14 +303,14 @@ def test_a_looping_pod_whose_address_is_not_listed_writes_no_files() -> None:
     cluster.put_pod(cluster.pod_on(C).name, env={"NODE_IPS": "172.18.0.3, 172.18.0.4"}, ready=False)
     assert seen(CLEAR, cluster) == ""
     cluster.put_pod(cluster.pod_on(C).name, env={"NODE_IPS": "172.18.0.3, 172.18.0.5"})
-    assert "is still on" in seen(CLEAR, cluster), "blanks in a list do not hide an address"
+    assert mentions(seen(CLEAR, cluster), cluster.pod_on(C).name, C), "blanks in a list do not hide an address"
 
 
 def test_a_node_that_is_down_is_left_alone_and_the_operator_told() -> None:
     world = World(gone(healthy(3)).put_node(C, ready=False), still=True)
     reply = CLEAR.act(world, world.view())
     assert reply is not None
-    assert "before it is labelled again" in reply.text
+    assert mentions(reply.text, C, DIRECTORY)
     assert world.mutations == []
 
 
@@ -341,10 +346,11 @@ def test_resume_waits_until_no_old_pod_is_left() -> None:
 
 def test_scaling_in_takes_the_pending_or_the_dead_pod_and_never_a_live_member() -> None:
     scale = ScaleIn("ovn-central", 2)
-    assert "scaling would delete" in seen(scale, healthy(3)), "all are Ready: the most recent one would go"
+    victim = healthy(3).pod_on(C).name
+    assert mentions(seen(scale, healthy(3)), victim), "all are Ready: the most recent one would go"
     assert seen(scale, healthy(3).crash(C)) == ""
     assert seen(ScaleIn("ovn-central", 3), healthy(3)) == ""
-    assert "scaling would delete" in seen(scale, healthy(3).half_removed(C)), "its server is in sb still"
+    assert mentions(seen(scale, healthy(3).half_removed(C)), victim), "its server is in sb still"
     homeless = healthy(2).put_workload("ovn-central", replicas=3)
     env = {"NODE_IPS": ",".join(AFTER)}
     homeless.pods.append(central_pod("pending", None, None, env, None))
@@ -365,14 +371,16 @@ def rolled_too_early() -> Cluster:
 def test_a_pod_without_a_node_gets_the_node_of_an_old_one() -> None:
     step = MakeRoom("ovn-central", 3, "172.18.0.5")
     assert seen(step, rolled_too_early()) == ""
-    assert "does not answer" in seen(step, rolled_too_early().crash(B)), "everybody else must be in order"
+    assert is_blocked_by_unresponsive(step, rolled_too_early().crash(B), B), "all other members must be healthy"
     two = rolled_too_early()
     for raft in two.raft.values():
         raft.remove("172.18.0.6")
-    assert "servers live, 2 needed" in seen(step, two).replace("are needed", "needed"), "of two nobody can be spared"
-    assert step.pending(rolled_too_early().view()) == "ovn-central is not scaled yet"
+    assert numbers_in(seen(step, two)) == [1, 2, 2], "1 of 2 servers would be left, and quorum is 2"
+    unscaled = step.pending(rolled_too_early().view())
+    assert mentions(unscaled, "ovn-central")
     scaled = rolled_too_early().put_workload("ovn-central", replicas=3)
-    assert step.pending(scaled.view()) == "pods of ovn-central: 4, not 3 yet"
+    assert numbers_in(step.pending(scaled.view())) == [4, 3]
+    assert step.pending(scaled.view()) != unscaled
     whole = healthy(3).put_workload("ovn-central", replicas=3)
     assert step.pending(whole.view()) is None
 
@@ -380,7 +388,8 @@ def test_a_pod_without_a_node_gets_the_node_of_an_old_one() -> None:
 def test_in_the_middle_of_a_rollout_the_bigger_replica_set_shrinks() -> None:
     # Two new healthy pods, one old dead one: scaling to two would delete a healthy member.
     cluster = healthy(3).rollout_halfway(AFTER, (A, B)).kill(C)
-    assert "scaling would delete" in seen(ScaleIn("ovn-central", 2), cluster)
+    problem = seen(ScaleIn("ovn-central", 2), cluster)
+    assert any(mentions(problem, cluster.pod_on(node).name) for node in (A, B))
     assert seen(ScaleIn("ovn-central", 2), healthy(3).rollout_halfway(AFTER, (A,)).kill(C)) == ""
 
 
@@ -428,7 +437,7 @@ def test_a_leavers_pod_that_is_not_ready_is_awaited_first() -> None:
     assert not KeepPodForLast(A).satisfied(view)
     problem = KeepPodForLast(A).blocked(view)
     assert problem is not None
-    assert "is not Ready" in problem.seen
+    assert mentions(problem.seen, view.central_pod(A).name)
 
 
 def test_on_1_22_a_cost_is_set_and_nothing_restarted() -> None:
@@ -452,7 +461,7 @@ def test_where_nobody_told_the_release_a_cost_is_set_and_the_leavers_pod_becomes
 
 
 def test_no_pod_is_restarted_by_hand_while_anything_is_out_of_order() -> None:
-    assert "does not answer" in seen(KeepPodForLast(C), healthy(3).kill(B))
+    assert is_blocked_by_unresponsive(KeepPodForLast(C), healthy(3).kill(B), B)
 
 
 # -- one pod at a time -------------------------------------------------------------------------------------------
@@ -629,7 +638,9 @@ def test_a_label_that_changes_on_the_way_stops_the_rollout(node: str, label: str
 
 
 def test_the_leavers_pod_may_not_go_before_the_others() -> None:
-    assert f"the pod on {C} would be deleted before the others" in seen(RollNextPod(1, 3, last=C), rolling(healthy(3)))
+    problem = RollNextPod(1, 3, last=C).blocked(rolling(healthy(3)).view())
+    assert mentions(problem.seen, C)
+    assert mentions(problem.todo, "kubectl delete pod")
     assert seen(RollNextPod(1, 3, last=A), rolling(healthy(3))) == ""
     paid = rolling(healthy(3).kubernetes(1, 22))
     paid.put_pod(paid.pod_on(C).name, annotations={rollout_order.DELETION_COST: "1000"})
@@ -641,7 +652,8 @@ def test_a_cost_does_not_help_a_leaver_that_is_not_ready() -> None:
     cluster = rolling(healthy(3).kubernetes(1, 22))
     cost = {rollout_order.DELETION_COST: "1000"}
     cluster.put_pod(cluster.pod_on(C).name, annotations=cost, ready=False, ready_since=None)
-    assert "would be deleted before the others" in seen(RollNextPod(1, 3, last=C), cluster)
+    problem = RollNextPod(1, 3, last=C).blocked(cluster.view())
+    assert mentions(problem.todo, cluster.pod_on(C).name, "kubectl delete pod")
 
 
 def test_a_member_whose_absence_costs_the_majority_is_not_restarted() -> None:
@@ -680,7 +692,9 @@ def test_a_newcomers_pod_goes_first() -> None:
 def test_it_is_not_let_go_while_a_live_members_pod_would_be_taken_instead() -> None:
     cluster = joining(healthy(3, 1))
     cluster.put_pod("looping", ready=True, ready_since=1.0)
-    assert "would be replaced before the newcomer's" in seen(RollNextPod(1, 4, newcomer="172.18.0.6"), cluster)
+    problem = seen(RollNextPod(1, 4, newcomer="172.18.0.6"), cluster)
+    assert any(mentions(problem, member) for member in (A, B, C))
+    assert problem != seen(RollNextPod(1, 4), cluster), "the new node is the cause"
 
 
 def test_a_newcomer_must_vote_in_both_databases_and_have_caught_up() -> None:
@@ -688,9 +702,9 @@ def test_a_newcomer_must_vote_in_both_databases_and_have_caught_up() -> None:
     step = RollNextPod(1, 4, newcomer="172.18.0.6")
     assert step.satisfied(cluster.view())
     cluster.tell(SB, D, status="joining cluster")
-    assert step.pending(cluster.view()) == "172.18.0.6 is not a caught-up voter in sb"
+    assert mentions(step.pending(cluster.view()), "172.18.0.6", SB)
     cluster.overrides.clear()
-    assert step.pending(cluster.lagging(NB, D, 100).view()) == "172.18.0.6 is not a caught-up voter in nb"
+    assert mentions(step.pending(cluster.lagging(NB, D, 100).view()), "172.18.0.6", NB)
 
 
 def test_the_leavers_replacement_stays_pending_and_that_is_done() -> None:
@@ -844,7 +858,7 @@ def test_a_pod_that_comes_back_old_is_not_restarted_for_ever() -> None:
     world.after = comes_back
     with pytest.raises(StepFailed) as caught:
         run(world, plan(RestartOutdated("ovs-ovn")))
-    assert "came back with the old addresses" in caught.value.seen
+    assert mentions(caught.value.todo, "OVN_DB_IPS", "kubectl set env --list")
     assert deleted(world) <= 6
 
 
@@ -857,14 +871,16 @@ def test_clients_are_awaited_on_live_nodes_only() -> None:
     cluster = healthy(3)
     assert step.pending(cluster.view()) is None
     cluster.set_env("kube-ovn-controller", "OVN_DB_IPS", ",".join(AFTER))
-    assert step.pending(cluster.view()) == "pod kube-ovn-controller-0 has the old addresses"
+    outdated = step.pending(cluster.view())
+    assert mentions(outdated, "kube-ovn-controller-0")
     env = {"OVN_DB_IPS": ",".join(AFTER)}
     cluster.put_pod("kube-ovn-controller-0", env=env, ready=False)
-    assert step.pending(cluster.view()) == "pod kube-ovn-controller-0 is not Ready"
+    assert mentions(step.pending(cluster.view()), "kube-ovn-controller-0")
+    assert step.pending(cluster.view()) != outdated, "the addresses are current, but the pod is not Ready"
     cluster.pods.append(Pod("new", "kube-ovn-controller", B, "172.18.0.4", "Running", True, env=env))
     assert step.pending(cluster.put_node(A, ready=False).view()) is None, "the pod of a dead node is awaited for ever"
     cluster.pods.pop()
-    assert step.pending(cluster.view()) == "kube-ovn-controller has no pod"
+    assert mentions(step.pending(cluster.view()), "kube-ovn-controller"), "no pod is left to name"
 
 
 # -- leadership --------------------------------------------------------------------------------------------------
@@ -946,7 +962,7 @@ def test_a_leaver_that_has_just_lost_its_servers_is_not_rolled() -> None:
     step = RollNextPod(3, 3, last=C, leaver="172.18.0.5")
     cluster = healthy(3).rollout_halfway(AFTER, (A, B))
     assert seen(step, cluster) == ""
-    assert "does not answer" in seen(step, healthy(3).rollout_halfway(AFTER, (A, B)).crash(C))
+    assert is_blocked_by_unresponsive(step, healthy(3).rollout_halfway(AFTER, (A, B)).crash(C), C)
     dead = RollNextPod(3, 3, leaver="172.18.0.5")
     assert seen(dead, healthy(3).rollout_halfway(AFTER, (A, B)).crash(C)) == "", "a dead one is what is to go"
 
@@ -957,7 +973,7 @@ def test_a_pod_that_a_kubelet_refused_is_not_rolled() -> None:
     cluster = rolling(healthy(3), AFTER).crash(C).label(C, None)
     cluster.put_pod(cluster.pod_on(C).name, phase="Failed")
     assert step.stage(cluster.view()) is Stage.OUTDATED
-    assert "does not answer" in seen(step, cluster)
+    assert is_blocked_by_unresponsive(step, cluster, C)
     old = healthy(3).pod_on(C)
     cluster = rolling(healthy(3), AFTER)
     cluster.pods.append(replace(old, name="evicted-long-ago", phase="Failed", ready=False))
@@ -1009,16 +1025,20 @@ def test_the_last_look_comes_after_a_while() -> None:
     """What was asked for a moment ago does not show yet: here a kick that is committed five seconds later."""
     world = World(healthy(3, 1), still=True)
     world.at(5.0, lambda: gone(world.cluster))
-    with pytest.raises((Refused, StepFailed), match="is no member of"):
+    with pytest.raises((Refused, StepFailed)) as caught:
         run(world, plan(ConfirmEnd(("172.18.0.3", "172.18.0.4", "172.18.0.5"))))
+    reason = ConfirmAddresses(("172.18.0.3", "172.18.0.4", "172.18.0.5")).pending(world.view())
+    assert mentions(reason, "172.18.0.5", NB)
+    assert reason in caught.value.seen
 
 
 def test_node_ips_that_somebody_put_back_stop_the_run() -> None:
     cluster = healthy(3).set_env("ovn-central", "NODE_IPS", ",".join(AFTER))
     assert ConfirmAddresses(AFTER).pending(cluster.view()) is None
     world = World(cluster.set_env("ovn-central", "NODE_IPS", "172.18.0.3,172.18.0.4,172.18.0.5"), still=True)
-    with pytest.raises((Refused, StepFailed), match="somebody has changed it"):
+    with pytest.raises((Refused, StepFailed)) as caught:
         run(world, plan(ConfirmAddresses(AFTER)))
+    assert mentions(caught.value.seen, "NODE_IPS", "172.18.0.3,172.18.0.4,172.18.0.5")
 
 
 def test_what_is_missing_comes_with_what_to_type() -> None:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 from support_executor import World
+from support_messages import addresses_in, mentions
 from support_views import DIRECTORY, LABEL, Cluster, healthy, names_of, page_cluster
 
 from harness.cluster import Database
@@ -149,8 +150,10 @@ def test_kick_sends_the_id_and_waits_for_nothing() -> None:
 
 def test_kick_of_what_is_not_there_sends_nothing() -> None:
     world = World(healthy(3), still=True)
-    with pytest.raises(StepFailed, match=r"no server at 172\.18\.0\.9 in the nb status"):
-        Kick(Database.NB, "172.18.0.9").act(world, world.view())
+    step = Kick(Database.NB, "172.18.0.9")
+    with pytest.raises(StepFailed) as caught:
+        step.act(world, world.view())
+    assert mentions(caught.value.seen.removeprefix(step.title), "172.18.0.9", "nb")
     assert world.mutations == []
 
 
@@ -160,7 +163,7 @@ def confirm(cluster: Cluster) -> str | None:
 
 def test_confirm_looks_at_the_labelled_pods_server_only() -> None:
     cluster = healthy(3)
-    assert confirm(cluster) == "172.18.0.5 is still in the nb status"
+    assert mentions(confirm(cluster), "172.18.0.5", "nb")
     cluster.half_removed(C)
     assert confirm(cluster) is None
     cluster.tell(
@@ -174,7 +177,10 @@ def test_confirm_goes_on_looking_while_the_label_is_late() -> None:
     cluster.raft[Database.NB].remove("172.18.0.3")
     assert confirm(cluster) == "nb status: unknown cluster"
     cluster.put_pod(cluster.pod_on(A).name, labels={})
-    assert confirm(cluster) == "no pod is labelled as nb leader"
+    unlabeled = confirm(cluster)
+    assert mentions(unlabeled, "nb")
+    assert not mentions(unlabeled, "unknown cluster"), "no server is queried"
+    assert not addresses_in(unlabeled)
 
 
 # -- the rest ----------------------------------------------------------------------------------------------------

@@ -12,10 +12,11 @@ from collections.abc import Callable
 from pathlib import Path
 
 import pytest
-from support_cli import LEAVER, PAGE, SIM, complaint, ovnswap, process
+from support_cli import LEAVER, PAGE, SIM, complaint, error_of, ovnswap, process
+from support_messages import mentions, numbers_in
 
 from harness.commands import standard_input
-from harness.errors import ExitCode
+from harness.errors import BadInput, ExitCode
 
 BROKEN = (PAGE.parent / "clusters" / "majority-lost.txt").read_text(encoding="utf-8")
 REMOVE = ("remove", LEAVER)
@@ -28,7 +29,7 @@ def test_a_result_about_an_example_says_so_first(words: tuple[str, ...]) -> None
     result = ovnswap(*words)
     assert result.exit_code == 0
     first = result.stdout.partition("\n\n")[0].removeprefix("#!/bin/sh\n# ")
-    assert first.startswith("example: a made-up cluster, and not yours")
+    assert first.startswith("example: ")
     assert "ovnswap collect >collect.sh; sh collect.sh >cluster.txt" in first
     assert f"ovnswap {typed} cluster.txt" in first
     assert f"ovnswap {typed} {BY_CONTEXT}" in first
@@ -40,7 +41,7 @@ def test_a_result_about_an_example_says_so_first(words: tuple[str, ...]) -> None
 def test_a_page_for_an_example_says_so_first_and_can_be_read(tmp_path: Path) -> None:
     path = tmp_path / "plan.md"
     assert ovnswap("plan", *REMOVE, "-f", str(path)).exit_code == 0
-    assert path.read_text(encoding="utf-8").startswith("Example: a plan for a made-up cluster, and not for yours.\n")
+    assert path.read_text(encoding="utf-8").startswith("Example: ")
     assert ovnswap("lint", str(path)).exit_code == 0
 
 
@@ -62,14 +63,14 @@ def test_who_asks_for_a_verdict_names_a_cluster(words: tuple[str, ...]) -> None:
     assert result.exit_code == ExitCode.USAGE
     assert result.stdout == ""
     told = complaint(result)
-    assert told.startswith("ovnswap: no cluster is named")
+    assert mentions(error_of(result, BadInput).todo, "--backend sim")
     assert f"ovnswap {' '.join(words)} cluster.txt" in told
     assert f"ovnswap {' '.join(words)} {BY_CONTEXT}" in told
 
 
 def test_a_node_that_the_example_lacks_is_of_the_users_cluster() -> None:
     told = complaint(ovnswap("plan", "remove", "node-7"))
-    assert "no cluster is named" in told
+    assert mentions(told, "--backend sim")
     assert "ovnswap plan remove node-7 cluster.txt" in told
 
 
@@ -104,7 +105,8 @@ def test_a_context_alone_is_answered_with_how_to_reach_it(typed: str, todo: str,
 def test_what_is_piped_in_is_the_cluster() -> None:
     result = ovnswap("status", "--exit-code", stdin=BROKEN)
     assert result.exit_code == ExitCode.REFUSED
-    assert result.stdout.startswith("NOT safe to work: nb has no majority")
+    assert result.stdout.startswith("NOT safe to work")
+    assert mentions(result.stdout, "ovnswap explain majority-away")
     assert ovnswap("plan", *REMOVE, stdin=BROKEN).exit_code == ExitCode.REFUSED
     assert ovnswap("check", *REMOVE, stdin=BROKEN).exit_code == ExitCode.REFUSED
 
@@ -174,7 +176,7 @@ def test_a_pipe_that_speaks_late_is_waited_for(monkeypatch: pytest.MonkeyPatch) 
     with open(reads, encoding="utf-8") as stream, open(writes, "wb"):
         monkeypatch.setattr(sys, "stdin", stream)
         assert standard_input.is_given()
-    assert said == ["waiting up to 10 s for standard input"]
+    assert [numbers_in(notice) for notice in said] == [[standard_input.SILENCE]]
 
 
 def test_a_closed_input_is_none(monkeypatch: pytest.MonkeyPatch) -> None:

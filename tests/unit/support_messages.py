@@ -1,0 +1,41 @@
+"""Helpers that check the data in a message without depending on its wording."""
+
+from __future__ import annotations
+
+import re
+from dataclasses import replace
+
+from harness.cluster import ClusterView, Database, health
+
+_START, _END = r"(?<![\w-])(?<!\w\.)", r"(?![\w-]|\.\w)"
+
+
+def mentions(text: str | None, *values: object) -> bool:
+    """Return whether ``text`` contains every value as a whole, so that ``node`` does not match ``node2``."""
+    flat = " ".join((text or "").split())
+    return all(re.search(_START + re.escape(str(value)) + _END, flat) for value in values)
+
+
+def addresses_in(text: str | None) -> list[str]:
+    """Return the IPv4 addresses in ``text``, in order."""
+    return re.findall(r"\b\d+(?:\.\d+){3}\b", text or "")
+
+
+def numbers_in(text: str | None) -> list[int]:
+    """Return the integers in ``text``, in order. Digits in names, addresses and versions are ignored."""
+    return [int(number.replace(",", "")) for number in re.findall(rf"{_START}\d+(?:,\d{{3}})*{_END}", text or "")]
+
+
+def labeled(output: str, label: str) -> list[str]:
+    """Return the text of each ``label: text`` entry in a command's output, with wrapped lines joined."""
+    entries = re.findall(rf"(?m)^{re.escape(label)}: +(.*(?:\n {{2,}}\S.*)*)", output)
+    return [" ".join(entry.split()) for entry in entries]
+
+
+def unresponsive(view: ClusterView, host: str, database: Database = Database.NB) -> str:
+    """Return the message that the health check gives if the member at ``host`` does not respond."""
+    leader = view.leader(database)
+    assert leader is not None
+    (entry,) = leader[1].entry_at(host)
+    (message,) = health.server_problems(replace(view, reports=()), database, entry, leader[1])
+    return message
