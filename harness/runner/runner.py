@@ -138,7 +138,7 @@ class Runner:
         self._has_acted = False
         self._size = 0
         self._begun: Step | None = None
-        self._guards = is_guarded(plan.procedure) and plan.verb in (*CHANGES, "repair")
+        self._guards = is_guarded(plan.procedure) and (plan.verb in CHANGES or plan.verb == "repair")
         self._clusters: set[str | None] = set()
         self._held_before: Step | None = None
 
