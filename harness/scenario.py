@@ -187,7 +187,7 @@ def swap_with_faults(
             attempt = session.attempt(remaining, watch=session.note_progress)
         if attempt.error is None:  # A fault near the end outlasts the plan.
             session.sleep(last_fault_at + executor.timing.poll - executor.now())
-            session.wait(lambda: _is_central_ready(session.view()), FORMS_WITHIN, "all ovn-central pods to be Ready")
+            session.wait(lambda: _has_recovered(session.view()), FORMS_WITHIN, "the cluster to recover from the faults")
         return attempt
 
     return _observe(session, plan, run_and_resume, settle=True)
@@ -220,9 +220,11 @@ def _observe(session: Session, plan: Plan, run: Callable[[], Attempt], settle: b
     return Outcome(attempt.result, history, end, session.worst, session.monitor, tuple(session.quorum_losses))
 
 
-def _is_central_ready(view: ClusterView) -> bool:
+def _has_recovered(view: ClusterView) -> bool:
+    """Check that the databases are healthy and all pods are Ready at the same time, because readiness lags behind."""
     central = view.workload(CENTRAL)
-    return central is not None and sum(pod.ready for pod in view.pods_of(CENTRAL) if pod.active) >= central.replicas
+    ready = sum(pod.ready for pod in view.pods_of(CENTRAL) if pod.active)
+    return central is not None and ready >= central.replicas and not health.all_problems(view)
 
 
 def _count_faults(executor: LabExecutor) -> int:

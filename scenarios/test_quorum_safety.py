@@ -6,7 +6,7 @@ fail: 1 for three healthy voters, 0 while one of them restarts, and -1 when quor
 
 For each procedure, Hypothesis generates
 
-* a cluster: its size, and its Kubernetes, Kube-OVN and OVS releases;
+* a cluster: its size and its installation, which sets the Kubernetes, Kube-OVN and OVS releases;
 * the role of the node that is removed, for example leader, follower or powered off;
 * a schedule: the seed for every message delay, election timeout and Kubernetes decision;
 * optionally, a fault that hits any node during any step.
@@ -20,7 +20,7 @@ To search longer, run ``pytest scenarios/test_quorum_safety.py --hypothesis-prof
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 import pytest
 from hypothesis import assume, example, given, note
@@ -33,12 +33,23 @@ from harness.executor import LabExecutor
 from harness.invariants import Property
 from harness.lab import Lab
 from harness.procedures import documented, guarded
-from harness.strategies import RELEASES
 
 pytestmark = pytest.mark.ovn(backends=["sim"])  # Only the simulator can control the schedule.
 
 
 # -- The generated inputs ---------------------------------------------------------------------------------------------
+
+INSTALLATIONS = {
+    "v1.13": ClusterSpec(versions=Versions(kubernetes=(1, 20), kube_ovn="v1.13.15", ovs="3.1")),
+    "v1.12": ClusterSpec(versions=Versions(kubernetes=(1, 27), kube_ovn="v1.12.28", ovs="3.1")),
+    "v1.14": ClusterSpec(versions=Versions(kubernetes=(1, 30), kube_ovn="v1.14.41", ovs="4.0")),
+    # Helm chart v2 sets OVN_VERSION_COMPATIBILITY. A pod can then only start if nb's leader is in its NODE_IPS.
+    "v1.16, chart v2": ClusterSpec(
+        versions=Versions(kubernetes=(1, 36), kube_ovn="v1.16.2", ovs="3.5"),
+        chart_v2=True,
+        version_compatibility="25.03",
+    ),
+}
 
 # Each fault is a list of events, with their times in seconds.
 FAULT_EVENTS = {
@@ -70,7 +81,7 @@ faults = st.none() | st.one_of(
     for kind in FAULT_EVENTS
 )
 schedules = st.none() | st.integers(0, 2**32 - 1)
-releases = st.sampled_from(RELEASES)
+installations = st.sampled_from(list(INSTALLATIONS))
 # "first" is a follower that is first in NODE_IPS, which lets it bootstrap a new cluster. "dead" is powered off.
 roles = st.sampled_from(["leads-neither", "leads-both", "leads-nb", "leads-sb", "first", "dead"])
 
@@ -127,34 +138,36 @@ def check_procedure(cluster: LabExecutor, create_plan: Callable[[ClusterView], P
 # -- The guarded procedures -------------------------------------------------------------------------------------------
 
 
-@given(members=st.integers(3, 5), role=roles, release=releases, schedule=schedules, fault=faults)
-@example(members=3, role="leads-both", release=RELEASES[-1], schedule=None, fault=None)
+@given(members=st.integers(3, 5), role=roles, install=installations, schedule=schedules, fault=faults)
+@example(members=3, role="leads-both", install="v1.16, chart v2", schedule=None, fault=None)
 def test_remove_is_quorum_safe(
-    ovn: Lab, members: int, role: str, release: Versions, schedule: int | None, fault: NodeFault | None
+    ovn: Lab, members: int, role: str, install: str, schedule: int | None, fault: NodeFault | None
 ) -> None:
     assume((members, role) != (3, "dead"))  # This plan is refused, because both remaining members have to restart.
-    with ovn.closing(ClusterSpec(members, spares=1, versions=release), Tape(seed=schedule)) as cluster:
+    assume(role != "dead" or fault is None or members == 5)  # Smaller clusters do not tolerate a second failure.
+    with ovn.closing(replace(INSTALLATIONS[install], members=members, spares=1), Tape(seed=schedule)) as cluster:
         old_node = scenario.target(cluster, role)
         assert check_procedure(cluster, lambda view: guarded.remove(view, old_node), fault) == members - 1
 
 
-@given(members=st.integers(2, 4), first_node_leads=st.booleans(), release=releases, schedule=schedules, fault=faults)
-@example(members=2, first_node_leads=True, release=RELEASES[-1], schedule=None, fault=None)
+@given(members=st.integers(2, 4), first_leads=st.booleans(), install=installations, schedule=schedules, fault=faults)
+@example(members=2, first_leads=True, install="v1.16, chart v2", schedule=None, fault=None)
 def test_add_is_quorum_safe(
-    ovn: Lab, members: int, first_node_leads: bool, release: Versions, schedule: int | None, fault: NodeFault | None
+    ovn: Lab, members: int, first_leads: bool, install: str, schedule: int | None, fault: NodeFault | None
 ) -> None:
-    with ovn.closing(ClusterSpec(members, spares=1, versions=release), Tape(seed=schedule)) as cluster:
-        scenario.target(cluster, "leads-both" if first_node_leads else "first")
+    with ovn.closing(replace(INSTALLATIONS[install], members=members, spares=1), Tape(seed=schedule)) as cluster:
+        scenario.target(cluster, "leads-both" if first_leads else "first")
         new_node = cluster.view().nodes[-1].name
         assert check_procedure(cluster, lambda view: guarded.add(view, new_node), fault) == members + 1
 
 
-@given(members=st.integers(3, 5), role=roles, release=releases, schedule=schedules, fault=faults)
-@example(members=3, role="leads-both", release=RELEASES[-1], schedule=None, fault=None)
+@given(members=st.integers(3, 5), role=roles, install=installations, schedule=schedules, fault=faults)
+@example(members=3, role="leads-both", install="v1.16, chart v2", schedule=None, fault=None)
 def test_replace_is_quorum_safe(
-    ovn: Lab, members: int, role: str, release: Versions, schedule: int | None, fault: NodeFault | None
+    ovn: Lab, members: int, role: str, install: str, schedule: int | None, fault: NodeFault | None
 ) -> None:
-    with ovn.closing(ClusterSpec(members, spares=1, versions=release), Tape(seed=schedule)) as cluster:
+    assume(role != "dead" or fault is None or members == 5)  # Smaller clusters do not tolerate a second failure.
+    with ovn.closing(replace(INSTALLATIONS[install], members=members, spares=1), Tape(seed=schedule)) as cluster:
         old_node, new_node = scenario.target(cluster, role), cluster.view().nodes[-1].name
         assert check_procedure(cluster, lambda view: guarded.replace(view, old_node, new_node), fault) == members
 
