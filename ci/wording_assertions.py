@@ -1,12 +1,12 @@
 """List the test functions that depend on the wording of ovnswap's own messages.
 
-    python ci/wording_assertions.py [--summary] [PATH ...]
+    python ci/wording_assertions.py [--summary] [--tables] [PATH ...]
 
 A function is listed if a string in an ``assert`` or a ``match=`` argument has three consecutive words that also
 appear in a message under ``harness/``. Command lines and released verdicts are not wording, so they are ignored.
 
-The result is an estimate. It misses phrases in parameter tables and variables, and it includes output of other tools
-if ``harness/`` parses that output.
+The result is an estimate. It misses phrases in variables and in arguments of helpers. It includes output of other
+tools if ``harness/`` parses that output. ``--tables`` adds the strings in ``parametrize``, some of which are inputs.
 """
 
 from __future__ import annotations
@@ -74,7 +74,9 @@ def message_phrases(package: Path) -> set[Phrase]:
     return found
 
 
-def _expectations(function: ast.AST) -> Iterator[ast.expr]:
+def _expectations(function: ast.FunctionDef, tables: bool) -> Iterator[ast.expr]:
+    if tables:
+        yield from function.decorator_list
     for node in ast.walk(function):
         if isinstance(node, ast.Assert):
             yield node.test
@@ -82,13 +84,13 @@ def _expectations(function: ast.AST) -> Iterator[ast.expr]:
             yield node.value
 
 
-def quotes(source: str, messages: set[Phrase]) -> list[Quote]:
+def quotes(source: str, messages: set[Phrase], tables: bool = False) -> list[Quote]:
     """Return the expected strings in the test functions of ``source`` that share a phrase with ``messages``."""
     return sorted(
         Quote(function.name, node.lineno, text)
         for function in ast.walk(ast.parse(source))
         if isinstance(function, ast.FunctionDef) and function.name.startswith("test_")
-        for expectation in _expectations(function)
+        for expectation in _expectations(function, tables)
         for node, text in _strings(expectation)
         if phrases(text) & messages
     )
@@ -98,13 +100,14 @@ def main() -> None:
     parser = argparse.ArgumentParser(description="List the test functions that quote ovnswap's own messages.")
     parser.add_argument("paths", nargs="*", type=Path, default=[ROOT / "tests", ROOT / "scenarios"])
     parser.add_argument("--summary", action="store_true", help="print the number of functions in each file")
+    parser.add_argument("--tables", action="store_true", help="also search parameter tables")
     options = parser.parse_args()
     messages = message_phrases(ROOT / "harness")
     functions: Counter[Path] = Counter()
     total = 0
     for root in options.paths:
         for path in sorted(root.rglob("test_*.py")) if root.is_dir() else [root]:
-            found = quotes(path.read_text(encoding="utf-8"), messages)
+            found = quotes(path.read_text(encoding="utf-8"), messages, options.tables)
             total += len(found)
             functions.update(path for _ in {quote.function for quote in found})
             if not options.summary:

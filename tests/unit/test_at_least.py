@@ -11,6 +11,7 @@ from typing import Any
 
 import pytest
 from support_cli import ovnswap
+from support_messages import labeled, mentions, numbers_in
 
 from harness.errors import ExitCode
 from harness.rehearsal.fault_catalogue import FAULTS
@@ -49,8 +50,9 @@ def test_a_gate_says_that_its_budget_was_too_small(options: tuple[str, ...], cod
     result = ovnswap(*GATE, *options)
     assert result.exit_code == code, result.output
     first = result.stdout.splitlines()[0]
-    assert first.startswith(f"verdict: {'inconclusive' if code else 'passed'}: guarded:remove: none of ")
-    assert ("less was tried than --at-least" if code else "not each kind of fault at each step was tried (") in first
+    assert first.startswith(f"verdict: {'inconclusive' if code else 'passed'}: guarded:remove: ")
+    assert mentions(first, "--at-least") is bool(code)
+    assert code or receipt.SPOKEN[receipt.FIRST_ROUND] in first
 
 
 @pytest.mark.parametrize(
@@ -114,10 +116,11 @@ def test_the_first_round_is_an_answer_and_the_rest_can_be_left(monkeypatch: pyte
     monkeypatch.setattr(RehearsalLive, "show", interrupt)
     result = ovnswap("rehearse", *REMOVE, "--faults", "operator-dies", "--jobs", "1", "--report", str(tmp_path))
     assert result.exit_code == ExitCode.INTERRUPTED, result.output
-    assert f"first round: each selected fault type at each step, none failed ({CELLS} runs)" in result.stderr
+    assert [numbers_in(text) for text in labeled(result.stderr, "first round")] == [[CELLS]]
     first = result.stdout.splitlines()[0]
-    assert first.startswith("verdict: interrupted: incomplete: first round complete (")
+    assert first.startswith("verdict: interrupted: ")
+    assert mentions(first, "first round")
     kept = receipt.load((tmp_path / "receipt.json").read_text(), "receipt.json")
     assert (kept.verdict, kept.tried, kept.lacks(receipt.FIRST_ROUND)) == ("passed", receipt.FIRST_ROUND, "")
-    assert kept.lacks() == "not everything was tried (interrupted: what was tried until then counts)"
+    assert kept.partial in kept.lacks()
     assert "first round" in receipt.words(kept)

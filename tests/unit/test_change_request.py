@@ -34,10 +34,14 @@ def test_it_has_what_a_review_board_asks_for(tmp_path: Path) -> None:
         assert words in page
 
 
+#: One test requires this phrase and another forbids it, so a rewording cannot silently disable the second test.
+IRREVERSIBLE = "Point of no return"
+
+
 def test_a_newcomer_can_leave_again(tmp_path: Path) -> None:
     page = head(tmp_path, "add", "kube-ovn-control-plane4")
     assert "`ovnswap abort --back`" in page
-    assert "Point of no return" not in page
+    assert IRREVERSIBLE not in page
 
 
 def test_what_can_not_be_undone_says_so(tmp_path: Path) -> None:
@@ -45,7 +49,9 @@ def test_what_can_not_be_undone_says_so(tmp_path: Path) -> None:
     begun = [word for node in (LEAVER, LOST) for word in ("--gone", node, "--begin", f"node-loss@{node}")]
     assert ovnswap("plan", "recover", *begun, *SIM, "-f", str(path)).exit_code == 0
     page = path.read_text(encoding="utf-8")
-    assert "- There is none: what was begun is finished by `ovnswap resume`" in page
+    assert "`ovnswap resume`" in page
+    assert "`ovnswap abort --back`" not in page
+    assert IRREVERSIBLE in page
 
 
 def test_the_only_member_is_not_removed() -> None:

@@ -30,6 +30,10 @@ from harness.steps import Remove
 SPARE = "kube-ovn-control-plane4"
 
 
+#: One test requires this phrase and another forbids it, so a rewording cannot silently disable the second test.
+OUTAGE = "no majority"
+
+
 def test_a_run_is_drawn_as_a_page(tmp_path: Path) -> None:
     page = tmp_path / "run.html"
     result = ovnswap("apply", "remove", LEAVER, *SIM, "--report", str(page))
@@ -37,10 +41,11 @@ def test_a_run_is_drawn_as_a_page(tmp_path: Path) -> None:
     html = page.read_text()
     assert "<h1>done</h1>" in html
     assert f"kubectl label node {LEAVER} kube-ovn/role-" in html
-    assert "no acknowledged row is lost" in html
+    assert re.search(r"\bclient\b", html)
+    assert "LOST" not in html
     assert html.count('class="role leader"') >= 2
     assert f"ovnswap apply remove {LEAVER} --backend sim" in html
-    assert "had no majority" not in html
+    assert OUTAGE not in html
 
 
 def test_a_page_says_that_a_run_that_is_done_had_lost_the_majority(tmp_path: Path) -> None:
@@ -50,7 +55,7 @@ def test_a_page_says_that_a_run_that_is_done_had_lost_the_majority(tmp_path: Pat
     )
     assert result.exit_code == ExitCode.OK
     html = page.read_text()
-    assert "for a time nb and sb had no majority" in html
+    assert re.search(rf"\bnb\b[^<]*\bsb\b[^<]*{OUTAGE}", html)
     assert "--procedure documented" in html
 
 

@@ -55,18 +55,21 @@ def test_a_file_that_is_no_kubeconfig(tmp_path: Path, content: str) -> None:
 @pytest.mark.parametrize(
     ("change", "expected"),
     [
-        (lambda words: words[:4], "no context is named (kubectl would take lab)"),
-        (lambda words: (*words[:4], "--context", "prod"), "has no context 'prod' -> --context NAME, one of: lab"),
-        (lambda words: words[:6], "no cluster is allowed (a cluster is named twice, for a context may lead elsewhere"),
-        (lambda words: (*words[:7], "another"), f"which is cluster {UID}, not another"),
+        (lambda words: words[:4], ("current-context", "--context NAME", "lab")),
+        (lambda words: (*words[:4], "--context", "prod"), ("'prod'", "--context NAME", "lab")),
+        (lambda words: words[:6], (f"--allow-cluster {UID}",)),
+        (lambda words: (*words[:7], "another"), (UID, "another")),
     ],
 )
 def test_a_cluster_is_named_twice(
-    server: ApiServer, named: tuple[str, ...], change: Callable[[tuple[str, ...]], tuple[str, ...]], expected: str
+    server: ApiServer,
+    named: tuple[str, ...],
+    change: Callable[[tuple[str, ...]], tuple[str, ...]],
+    expected: tuple[str, ...],
 ) -> None:
     result = ovnswap("status", *change(named))
     assert result.exit_code == ExitCode.USAGE
-    assert expected in complaint(result)
+    assert mentions(complaint(result), *expected)
     assert [path for _, path in server.requests if path != NAMESPACE] == []
 
 

@@ -211,11 +211,11 @@ def test_a_mistyped_command_is_answered_with_the_one_that_was_meant(tmp_path: Pa
 @pytest.mark.parametrize(
     ("typed", "answer"),
     [
-        ("drain x", "Did you mean 'ovnswap plan remove NODE'?"),
-        ("rollback", "Did you mean 'ovnswap abort --back'?"),
-        ("completion", "Choose from: bash, zsh, fish"),
+        ("drain x", "'ovnswap plan remove NODE'"),
+        ("rollback", "'ovnswap abort --back'"),
+        ("completion", "bash, zsh, fish"),
         ("plan replace a with b", "-> --with b;"),
-        (f"plan replace a --with {PAGE}/nb.txt", f"no new node is named -> --with NEW {PAGE}/nb.txt"),
+        (f"plan replace a --with {PAGE}/nb.txt", f"-> --with NEW {PAGE}/nb.txt"),
     ],
 )
 def test_a_mistake_leads_on(typed: str, answer: str) -> None:
@@ -290,7 +290,7 @@ def test_dry_run_needs_no_value() -> None:
     ("typed", "way_on"),
     [
         ("apply -f plan.json --yes", "-> ovnswap apply plan.json --yes"),
-        (f"plan remove {LEAVER} -o plan.md", "-> -f plan.md writes that file"),
+        (f"plan remove {LEAVER} -o plan.md", "-> -f plan.md"),
         (f"plan remove node/{LEAVER} PAGE", f"-> type {LEAVER}"),
         (f"plan remove {LEAVER.upper()} PAGE", f"-> type {LEAVER}"),
         (f"plan remove {LEAVER},kube-ovn-control-plane3 PAGE", "a plan is for one node"),

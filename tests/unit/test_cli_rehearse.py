@@ -182,31 +182,31 @@ def test_ctrl_c_keeps_what_was_tried_and_says_so(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("arguments", "complaint"),
     [
-        (("--faults", "flood"), "there is no fault 'flood'"),
-        (("--time-budget", "0"), "is no time budget"),
-        (("--time-budget", "soon"), "is no time budget"),
-        (("--at", "9:during:crash"), "needs a node"),
-        (("--at", "1:before:reset"), "the fault changed nothing"),
-        (("--backend", "ovsdb"), "take hours on real servers"),
-        (("--backend", "kind"), "needs a lab"),
-        (("--pods", "x"), "can't be changed"),
-        (("--tape", "tape/0; happy"), "the tape is of version 0"),
-        (("--tape", "tape"), "is no tape"),
-        (("--node-ips", "172.18.0.3"), "no effect without --from"),
-        (("--schedules", "0"), "0 is not in the range"),
-        (("--schedules", "2", "--backend", "ovsdb", "--runs", "1"), "draw their schedule themselves"),
-        (("--pairs", "all", "--jobs", "2"), "pairs of faults take about"),
-        (("--pairs", "some"), "is not one of 'covering', 'all'"),
-        (("--pairs", "all", "--at", "9:during:operator-dies"), "have no effect on one run"),
-        (("--calm", "--at", "9:during:operator-dies"), "is a run without faults"),
-        (("--at", "99:during:operator-dies"), "there is no step 99 -> choose from 1 to 25"),
-        (("--at", "9:during:crash@nope"), "there is no node nope -> choose from kube-ovn-control-plane, "),
+        (("--faults", "flood"), ("'flood'", "crash")),
+        (("--time-budget", "0"), ("'0'", "budget")),
+        (("--time-budget", "soon"), ("'soon'", "budget")),
+        (("--at", "9:during:crash"), ("9:during:crash@NODE",)),
+        (("--at", "1:before:reset"), ("the fault changed nothing",)),
+        (("--backend", "ovsdb"), ("--runs",)),
+        (("--backend", "kind"), ("kind", "lab")),
+        (("--pods", "x"), ("can't be changed",)),
+        (("--tape", "tape/0; happy"), ("version 0",)),
+        (("--tape", "tape"), ("'tape'", "tape/1")),
+        (("--node-ips", "172.18.0.3"), ("--node-ips", "--from")),
+        (("--schedules", "0"), ("--schedules", "0 is not in the range")),
+        (("--schedules", "2", "--backend", "ovsdb", "--runs", "1"), ("--schedules",)),
+        (("--pairs", "all", "--jobs", "2"), ("pairs", "--time-budget")),
+        (("--pairs", "some"), ("'covering', 'all'",)),
+        (("--pairs", "all", "--at", "9:during:operator-dies"), ("--pairs", "--at")),
+        (("--calm", "--at", "9:during:operator-dies"), ("--calm", "--at")),
+        (("--at", "99:during:operator-dies"), ("99", "25")),
+        (("--at", "9:during:crash@nope"), ("nope", "kube-ovn-control-plane")),
     ],
 )
-def test_bad_input_is_one_line(arguments: tuple[str, ...], complaint: str) -> None:
+def test_bad_input_is_one_line(arguments: tuple[str, ...], complaint: tuple[str, ...]) -> None:
     result = ovnswap(*REMOVE, *arguments)
     assert result.exit_code == 2
-    assert complaint in result.stderr.splitlines()[-1]
+    assert mentions(result.stderr.splitlines()[-1], *complaint)
     assert "Traceback" not in result.stderr
 
 

@@ -169,11 +169,9 @@ def test_a_kick_beside_the_operators_is_laid_to_the_automation_that_comes_second
 def test_an_old_disk_of_a_newcomer_is_an_empty_one() -> None:
     rest = Rest(LEADER)
     run = summary(f"30:before:stale-disk@{SPARE}", FaultContext(3, LEADER))
-    assert "like wipe" in Controls(rest).reason(run)
+    assert mentions(Controls(rest).reason(run), "stale-disk", "wipe")
     assert {asked.hits[0].trouble for asked in rest.asked} == {"wipe"}
-    assert "like wipe" not in Controls(Rest(LEADER)).reason(
-        summary(f"9:before:stale-disk@{FIRST}", FaultContext(3, LEADER))
-    )
+    assert "wipe" not in Controls(Rest(LEADER)).reason(summary(f"9:before:stale-disk@{FIRST}", FaultContext(3, LEADER)))
 
 
 def test_at_rest_nothing_is_changed_and_the_role_is_seen() -> None:

@@ -13,6 +13,7 @@ from xml.etree import ElementTree
 import pytest
 from support_cli import complaint, ovnswap
 from support_documented_page import build_page
+from support_messages import mentions, numbers_in
 from test_lint import IN
 from test_runbook import SCRIPT
 
@@ -196,7 +197,7 @@ def test_no_verdict_rests_on_a_line_that_is_not_tried() -> None:
     (subject,) = of_file(careful.encode(), "a.md")
     found = of_procedure(subject, ONE)
     assert (found.verdict, found.stories) == (NOTHING, ())
-    assert f"line {subject.ends} could not be tried" in found.missing
+    assert subject.ends in numbers_in(found.missing)
     late = UPSTREAM + "\n```\nkubectl -n dev scale deploy ovn-central --replicas=2\n```\n"
     (subject,) = of_file(late.replace("wait pod", "wait -n prod pod").encode(), "a.md", sizes=(3,))
     found = of_procedure(subject, ONE)
@@ -340,11 +341,11 @@ def test_two_procedures_in_one_file_are_to_be_told_apart(tmp_path: Path) -> None
     path.write_bytes(data)
     result = ovnswap("gate", str(path))
     assert result.exit_code == 2
-    assert re.search(r"p.md has 2 procedures: remove from line \d+, add from line \d+ ", complaint(result))
-    assert "--verb remove or --verb add, or --verb all" in complaint(result)
+    assert re.search(r"p\.md\D+2\D+remove\D+\d+\D+add\D+\d+", complaint(result))
+    assert mentions(complaint(result), "--verb remove", "--verb add", "--verb all")
     assert [one.label for one in of_file(data, "p.md")] == ["p.md: remove", "p.md: add"]
     assert [one.verb for one in of_file(data, "p.md", verb="add")] == ["add"]
-    with pytest.raises(BadInput, match="has no procedure to replace"):
+    with pytest.raises(BadInput, match=r"replace.*--verb"):
         of_file(data, "p.md", verb="replace")
 
 
@@ -368,7 +369,7 @@ def test_what_a_fault_does_to_a_cluster_that_nobody_changes_does_not_count() -> 
 def test_a_mistyped_name_of_ours_says_which_there_are() -> None:
     result = ovnswap("gate", "gaurded")
     assert result.exit_code == 2
-    assert "one of ours: guarded, documented" in complaint(result)
+    assert mentions(complaint(result), "guarded", "documented")
 
 
 def test_the_line_of_one_of_two_procedures_runs_that_one(tmp_path: Path) -> None:

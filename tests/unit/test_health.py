@@ -24,29 +24,29 @@ def test_a_healthy_cluster_has_no_problem(members: int) -> None:
 
 
 @pytest.mark.parametrize(
-    ("bend", "words"),
+    ("bend", "data"),
     [
-        (lambda c: c.leaderless(Database.NB), "nb has no leader"),
-        (lambda c: c.two_leaders(Database.NB, B), "more than one server calls itself leader"),
-        (lambda c: c.uncommitted(Database.NB, 1), "1 entries not committed"),
-        (lambda c: c.change_pending(Database.NB, C), "membership change pending"),
-        (lambda c: c.ghost(Database.NB, C), "2 servers configured at 172.18.0.5"),
-        (lambda c: c.kill(C), "at 172.18.0.5 does not answer"),
-        (lambda c: c.crash(C), "at 172.18.0.5 does not answer"),
-        (lambda c: c.put_pod(c.pod_on(C).name, terminating=True), "is about to stop: its pod is being deleted"),
-        (lambda c: c.lagging(Database.NB, C, health.LAG + 1), "17 entries behind"),
-        (lambda c: c.tell(Database.NB, C, status="joining cluster"), "says: joining cluster"),
-        (lambda c: c.tell(Database.NB, C, cluster_id="other"), "belongs to another cluster (other)"),
-        (lambda c: c.tell(Database.NB, C, leader="unknown"), "does not follow the leader 1b9a"),
-        (lambda c: c.tell(Database.NB, C, leader="4984"), "does not follow the leader 1b9a"),
-        (lambda c: c.tell(Database.NB, C, servers=()), "does not know the leader's configuration"),
+        (lambda c: c.leaderless(Database.NB), ("nb has no leader",)),
+        (lambda c: c.two_leaders(Database.NB, B), (A, B, "term")),
+        (lambda c: c.uncommitted(Database.NB, 1), (A, 1)),
+        (lambda c: c.change_pending(Database.NB, C), (A, "membership change")),
+        (lambda c: c.ghost(Database.NB, C), (2, "172.18.0.5")),
+        (lambda c: c.kill(C), (unresponsive(healthy(3).view(), "172.18.0.5"),)),
+        (lambda c: c.crash(C), (unresponsive(healthy(3).view(), "172.18.0.5"),)),
+        (lambda c: c.put_pod(c.pod_on(C).name, terminating=True), ("172.18.0.5", "pod")),
+        (lambda c: c.lagging(Database.NB, C, health.LAG + 1), ("172.18.0.5", 17)),
+        (lambda c: c.tell(Database.NB, C, status="joining cluster"), ("172.18.0.5", "joining cluster")),
+        (lambda c: c.tell(Database.NB, C, cluster_id="other"), ("172.18.0.5", "(other)")),
+        (lambda c: c.tell(Database.NB, C, leader="unknown"), ("172.18.0.5", "1b9a")),
+        (lambda c: c.tell(Database.NB, C, leader="4984"), ("172.18.0.5", "1b9a")),
+        (lambda c: c.tell(Database.NB, C, servers=()), ("172.18.0.5", "configuration")),
     ],
 )
-def test_each_disorder_is_named(bend: Bend, words: str) -> None:
+def test_each_disorder_is_named(bend: Bend, data: tuple[object, ...]) -> None:
     cluster = healthy(3)
     bend(cluster)
     found = health.problems(cluster.view(), Database.NB)
-    assert any(words in problem for problem in found), found
+    assert any(mentions(problem, *data) for problem in found), found
 
 
 def test_a_disorder_of_nb_is_none_of_sb() -> None:
@@ -153,9 +153,9 @@ def test_a_removal_is_whole_when_leader_and_survivors_agree() -> None:
 @pytest.mark.parametrize(
     ("bend", "words"),
     [
-        (lambda c: c.leaderless(Database.NB), "no leader"),
-        (lambda c: c.uncommitted(Database.NB, 1), "has not committed"),
-        (lambda c: c.kill(B), "no leader"),
+        (lambda c: c.leaderless(Database.NB), "nb has no leader"),
+        (lambda c: c.uncommitted(Database.NB, 1), "172.18.0.5"),
+        (lambda c: c.kill(B), "nb has no leader"),
     ],
 )
 def test_a_removal_is_not_whole(bend: Bend, words: str) -> None:

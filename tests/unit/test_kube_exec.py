@@ -18,6 +18,7 @@ import pytest
 pytest.importorskip("kubernetes", reason="the package kubernetes is missing: pip install 'ovnswap[kube]'")
 
 from support_api_server import ApiServer, Socket, api_server, kubeconfig, status
+from support_messages import mentions
 from support_views import healthy
 
 from harness.cluster import Database, backup_file, raft_status
@@ -268,7 +269,7 @@ def test_a_backup_that_would_kill_the_server_is_not_made(
         ["sh", "-c", f"size={megabytes * 1024}\n{script}"], capture_output=True, text=True, check=False
     )
     assert (done.returncode == 0) == fits
-    assert ("no memory for a copy" in done.stderr) != fits
+    assert mentions(done.stderr, f"{7 * megabytes * 1024} KiB") != fits
 
 
 def test_a_copy_of_a_database_is_its_owners_alone(server: ApiServer, api: Api, tmp_path: Path) -> None:

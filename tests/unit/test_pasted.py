@@ -370,23 +370,17 @@ def test_the_pages_second_half_works_from_what_it_pastes_and_the_new_node() -> N
 @pytest.mark.parametrize(
     ("text", "seen"),
     [
-        ("", "the node listing has nothing"),
-        (
-            "No resources found\n",
-            "the node listing has nothing that tells of the cluster: it begins with 'No resources",
-        ),
-        (NODES.replace("172.18.0.6", "x"), "the node listing, line 6"),
-        (NODES + NODES.splitlines()[2].replace("Ready", "NotReady") + "\n", "line 7: this node listing differs from"),
-        (NODES.replace("172.18.0.6", "172.18.0.3"), "kube-ovn-control-plane and spare both have 172.18.0.3"),
-        (
-            NODES.replace("172.18.0.5", "172.18.0.9"),
-            f"line 4: {LEAVER} has 172.18.0.9 here, and 172.18.0.5 in the line",
-        ),
-        (NODES.replace(LEAVER, "m2"), f"line 4: m2 has 172.18.0.5 here, and a pod's line has {LEAVER} with it"),
+        ("", "node listing.*empty"),
+        ("No resources found\n", "node listing.*'No resources"),
+        (NODES.replace("172.18.0.6", "x"), "node listing, line 6"),
+        (NODES + NODES.splitlines()[2].replace("Ready", "NotReady") + "\n", "line 7: "),
+        (NODES.replace("172.18.0.6", "172.18.0.3"), r"kube-ovn-control-plane\b.*spare.*172\.18\.0\.3"),
+        (NODES.replace("172.18.0.5", "172.18.0.9"), rf"line 4: {LEAVER}.*172\.18\.0\.9.*172\.18\.0\.5"),
+        (NODES.replace(LEAVER, "m2"), rf"line 4: m2.*172\.18\.0\.5.*{LEAVER}"),
     ],
 )
 def test_a_node_listing_that_can_not_be_used(text: str, seen: str) -> None:
-    refuses(seen, nodes=text)
+    assert re.search(seen, refuses("", nodes=text).seen)
 
 
 @given(st.randoms(use_true_random=False))

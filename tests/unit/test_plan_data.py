@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import json
+import re
 from dataclasses import replace
 
 import pytest
+from support_messages import mentions
 from support_troubles import AT, troubled
 
 from harness import steps
@@ -35,15 +37,16 @@ def plan_of(*typed, **more):
         ("3", ("1", ""), ""),
         ("3, dead abc", ("", ""), ""),
         ("3, founded nb c 4", ("", ""), ""),
-        ("3", ("1", "2"), "the plan is for cluster 1, and this is 2"),
-        ("3, dead bc, founded sb a 4", ("", ""), "sb has the cluster id 0c1d0c1d-a, not d4bd37a4"),
-        ("3, kicked nb c, joined nb c", ("", ""), "the nb server at tcp:[10.0.0.3]:6643 was d64b, and is"),
+        ("3", ("1", "2"), r"\b1\b.*\b2\b"),
+        ("3, dead bc, founded sb a 4", ("", ""), "sb.*0c1d0c1d-a.*d4bd37a4"),
+        ("3, kicked nb c, joined nb c", ("", ""), r"nb.*tcp:\[10\.0\.0\.3\]:6643.*d64b"),
     ],
 )
 def test_a_plan_is_for_one_cluster_and_its_servers_as_far_as_they_are_known(cluster, uids, differs):
     bound = Binding.from_dict(Binding.of(WELL, uids[0]).as_dict())
     found = bound.differs(troubled(cluster).view, uids[1])
-    assert (found[: len(differs)], bool(found)) == (differs, bool(differs))
+    assert bool(found) == bool(differs)
+    assert re.search(differs, found)
 
 
 @pytest.mark.parametrize(
@@ -62,24 +65,24 @@ def test_the_node_of_a_plan_has_to_be_where_it_was(target, cluster, why):
 @pytest.mark.parametrize(
     ("edit", "why"),
     [
-        ({"apiVersion": "ovnswap/v2"}, "not a plan of ovnswap/v1"),
-        ({"kind": "Pod"}, "not a plan of ovnswap/v1"),
-        ({"order": None}, "order has a value of another kind"),
-        ({"notes": [1]}, "notes has a value of another kind"),
-        ({"old": {"node": 1, "address": ""}}, "old has a value of another kind"),
-        ({"old": {"node": "c", "address": "", "force": ""}}, "'old' has force, which ovnswap/v1 does not know"),
-        ({"old": {"node": "c"}}, "a part of it has a value of another kind"),
-        ({"verb": "replace"}, "replace needs a node, and new names none"),
-        ({"verb": "repair", "old": None}, "repair needs a node, and old and new names none"),
-        ({"cluster": {"clusters": {}}}, "it lacks 'servers'"),
-        ({"lab": {"kubernetes": "new", "kubeOvn": "", "ovs": ""}}, "'new' is no Kubernetes release"),
-        ({"lab": {"kubernetes": "1.30", "kubeOvn": 1, "ovs": ""}}, "lab has a value of another kind"),
+        ({"apiVersion": "ovnswap/v2"}, ("ovnswap/v1",)),
+        ({"kind": "Pod"}, ("ovnswap/v1",)),
+        ({"order": None}, ("order",)),
+        ({"notes": [1]}, ("notes",)),
+        ({"old": {"node": 1, "address": ""}}, ("old",)),
+        ({"old": {"node": "c", "address": "", "force": ""}}, ("'old'", "force", "ovnswap/v1")),
+        ({"old": {"node": "c"}}, ("value",)),
+        ({"verb": "replace"}, ("replace", "new")),
+        ({"verb": "repair", "old": None}, ("repair", "old", "new")),
+        ({"cluster": {"clusters": {}}}, ("'servers'",)),
+        ({"lab": {"kubernetes": "new", "kubeOvn": "", "ovs": ""}}, ("'new'", "Kubernetes")),
+        ({"lab": {"kubernetes": "1.30", "kubeOvn": 1, "ovs": ""}}, ("lab",)),
     ],
 )
 def test_what_is_wrong_with_a_saved_plan_is_named(edit, why):
     with pytest.raises(BadInput) as raised:
         load(json.dumps(plan_of(KICK).as_dict() | edit), "it")
-    assert raised.value.seen.endswith(f": {why}")
+    assert mentions(raised.value.seen, *why)
 
 
 @pytest.mark.parametrize(

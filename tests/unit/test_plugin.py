@@ -13,6 +13,7 @@ from pathlib import Path
 
 import pytest
 from support_cli import HEEDS_SIGNALS
+from support_messages import mentions
 
 from harness import executors
 
@@ -70,6 +71,11 @@ def summary(result: pytest.RunResult) -> str:
     return next((line for line in result.outlines if line.startswith("ran on:")), "")
 
 
+def ran_on(result: pytest.RunResult) -> dict[str, int]:
+    """Return the number of tests that ran on each backend, according to the summary line."""
+    return {name: int(count) for name, count in re.findall(r"\b(sim|ovsdb|kind) (\d+)", summary(result))}
+
+
 SWAP = """
     def test_swap(ovn, ovn_backend):
         assert ovn().backend == ovn_backend
@@ -81,7 +87,7 @@ def test_scenarios_run_on_sim_unless_told_otherwise(suite: pytest.Pytester) -> N
     result = run(suite, "-v")
     result.assert_outcomes(passed=1)
     assert "::test_swap[sim] PASSED" in result.stdout.str()
-    assert summary(result) == "ran on: sim 1, ovsdb 0 (not asked for), kind 0 (not asked for)"
+    assert ran_on(result) == {"sim": 1, "ovsdb": 0, "kind": 0}
 
 
 @pytest.mark.parametrize("words", [["--ovn-backend", "sim,ovsdb"], ["--ovn-backend=sim", "--ovn-backend=ovsdb"]])
@@ -96,28 +102,28 @@ def test_every_backend_asked_for_gets_its_own_test(suite: pytest.Pytester, words
     )
     result = run(suite, "-v", *words)
     result.assert_outcomes(passed=4)
-    assert summary(result) == "ran on: sim 2, ovsdb 2, kind 0 (not asked for)"
+    assert ran_on(result) == {"sim": 2, "ovsdb": 2, "kind": 0}
 
 
 def test_ini_names_the_default_backend(suite: pytest.Pytester) -> None:
     suite.makepyfile(SWAP)
     result = run(suite, "-o", "ovn_backend=ovsdb")
-    assert summary(result) == "ran on: sim 0 (not asked for), ovsdb 1, kind 0 (not asked for)"
+    assert ran_on(result) == {"sim": 0, "ovsdb": 1, "kind": 0}
 
 
 @pytest.mark.parametrize(
     ("words", "complaint"),
     [
-        (["--ovn-backend", "simm"], "'simm' is no backend, choose from sim, ovsdb, kind, kube"),
-        (["--ovn-require-backend", "test_it.py"], "paths go before --ovn-require-backend"),
-        (["--ovn-time-scale", "0"], "--ovn-time-scale: 0 is not a positive number"),
+        (["--ovn-backend", "simm"], "'simm'.*sim, ovsdb, kind, kube"),
+        (["--ovn-require-backend", "test_it.py"], r"'test_it\.py'.*--ovn-require-backend"),
+        (["--ovn-time-scale", "0"], r"--ovn-time-scale: 0\b"),
     ],
 )
 def test_bad_option_is_one_clear_line(suite: pytest.Pytester, words: list[str], complaint: str) -> None:
     suite.makepyfile(test_it=SWAP)
     result = run(suite, *words)
     assert result.ret == pytest.ExitCode.USAGE_ERROR
-    assert any(complaint in line for line in result.errlines)
+    assert any(re.search(complaint, line) for line in result.errlines)
     assert "Traceback" not in result.stderr.str()
 
 
@@ -125,7 +131,7 @@ def test_missing_backend_is_skipped_with_its_reason(suite: pytest.Pytester) -> N
     suite.makepyfile(SWAP)
     result = run(suite, "-rs", "--ovn-backend", "sim,kind")
     result.assert_outcomes(passed=1, skipped=1)
-    result.stdout.fnmatch_lines("SKIPPED*backend kind can't run here: docker not found (apt-get install docker.io)")
+    result.stdout.fnmatch_lines("SKIPPED*kind*docker not found (apt-get install docker.io)")
     assert summary(result).endswith("kind 0 (skipped: docker not found (apt-get install docker.io))")
 
 
@@ -185,7 +191,7 @@ def test_marker_with_unknown_backend_is_an_error(suite: pytest.Pytester) -> None
     suite.makepyfile("import pytest\n@pytest.mark.ovn(backends='metal')\ndef test_it(ovn): pass")
     result = run(suite)
     result.assert_outcomes(errors=1)
-    assert "marker ovn: 'metal' is no backend" in result.stdout.str()
+    assert re.search("ovn: 'metal'.*sim, ovsdb", result.stdout.str())
     assert "Traceback" not in result.stdout.str()
 
 
@@ -212,7 +218,7 @@ def test_real_process_tests_follow_the_same_rule_when_ovsdb_is_missing(suite: py
     run(suite).assert_outcomes(skipped=1)
     result = run(suite, "--ovn-require-backend=ovsdb")
     result.assert_outcomes(errors=1)
-    assert "required, but can't run here: ovsdb-server not found" in result.stdout.str()
+    assert re.search("required.*: ovsdb-server not found", result.stdout.str())
 
 
 def test_summary_is_the_same_under_xdist(suite: pytest.Pytester) -> None:
@@ -313,7 +319,7 @@ def test_report_holds_one_file_for_each_scenario(suite: pytest.Pytester) -> None
     assert swap["figures"]["writes"]["nb"] == {"invoked": 2, "acknowledged": 1}
     assert by_id["test_broken[sim]"]["outcome"] == "failed"
     assert by_id["test_broken[sim]"]["reason"] == "ValueError: no leader"
-    assert by_id["test_broken[kind]"]["reason"].startswith("backend kind can't run here: docker")
+    assert mentions(by_id["test_broken[kind]"]["reason"], "kind", "docker not found")
     ran_on = json.loads((suite.path / "out" / "ran-on.json").read_text())
     assert (ran_on["sim"]["ran"], ran_on["kind"]["skipped"]) == (2, 2)
 
@@ -354,7 +360,7 @@ def test_what_a_cluster_leaves_behind_is_an_error(suite: pytest.Pytester) -> Non
     suite.makepyfile("def test_it(ovn): setattr(ovn(), 'sticky', True)\ndef test_next(ovn): ovn()")
     result = run(suite)
     result.assert_outcomes(passed=2, errors=1)
-    assert "left behind on sim:" in result.stdout.str()
+    assert re.search(r"AssertionError: .*\bsim: ", result.stdout.str())
     assert len(alive(suite)) == 1
 
 

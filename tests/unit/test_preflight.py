@@ -107,19 +107,22 @@ def test_a_dead_host_may_be_ignored_but_not_its_ghost() -> None:
 
 
 @pytest.mark.parametrize(
-    ("bend", "words"),
+    ("bend", "data"),
     [
-        (lambda c: c.set_env("ovn-central", "NODE_IPS", "172.18.0.3,172.18.0.4"), "nb has members"),
-        (lambda c: c.label(C, None), "the label is on 172.18.0.3,172.18.0.4,"),
-        (lambda c: c.label(D), "the label is on"),
-        (lambda c: c.label(C, "other"), "the label is on"),
-        (lambda c: c.set_env("ovs-ovn", "OVN_DB_IPS", "172.18.0.3"), "daemonset/ovs-ovn has OVN_DB_IPS 172.18.0.3,"),
-        (lambda c: c.half_removed(C), "nb has members 172.18.0.3,172.18.0.4,"),
+        (
+            lambda c: c.set_env("ovn-central", "NODE_IPS", "172.18.0.3,172.18.0.4"),
+            ("nb", "172.18.0.3,172.18.0.4,172.18.0.5"),
+        ),
+        (lambda c: c.label(C, None), ("label", "172.18.0.3,172.18.0.4")),
+        (lambda c: c.label(D), ("label", "172.18.0.6")),
+        (lambda c: c.label(C, "other"), ("label",)),
+        (lambda c: c.set_env("ovs-ovn", "OVN_DB_IPS", "172.18.0.3"), ("daemonset/ovs-ovn", "OVN_DB_IPS")),
+        (lambda c: c.half_removed(C), ("nb", "172.18.0.3,172.18.0.4")),
     ],
 )
-def test_drift_is_warned_of_with_both_sides(bend: Callable[[Cluster], Cluster], words: str) -> None:
+def test_drift_is_warned_of_with_both_sides(bend: Callable[[Cluster], Cluster], data: tuple[str, ...]) -> None:
     found = plan_checks.drift(bend(healthy(3, 1)).view())
-    assert any(words in check.seen and check.verdict == WARN for check in found), found
+    assert any(mentions(check.seen, "NODE_IPS", *data) and check.verdict == WARN for check in found), found
 
 
 def test_spaces_in_a_list_and_an_empty_list_of_clients_are_no_drift() -> None:

@@ -64,20 +64,21 @@ def test_the_order_of_node_ips_is_kept_and_a_newcomer_comes_last() -> None:
 @pytest.mark.parametrize(
     ("procedure", "name", "words"),
     [
-        (documented.remove, "nowhere", "there is no node nowhere"),
-        (documented.remove, D, "is no ovn-central member"),
-        (documented.add, C, "is in NODE_IPS already"),
-        (documented.add, "Node_A", "is no node name"),
-        (documented.remove, "", "is no node name"),
-        (documented.remove, "-rf", "is no node name"),
-        (documented.remove, "a b; rm -rf /", "is no node name"),
-        (documented.remove, "n\n", "is no node name"),
+        (documented.remove, "nowhere", f"{C}, {D}"),
+        (documented.remove, D, "ovn-central"),
+        (documented.add, C, "NODE_IPS"),
+        (documented.add, "Node_A", "kubectl get nodes"),
+        (documented.remove, "", "kubectl get nodes"),
+        (documented.remove, "-rf", "kubectl get nodes"),
+        (documented.remove, "a b; rm -rf /", "kubectl get nodes"),
+        (documented.remove, "n\n", "kubectl get nodes"),
     ],
 )
 def test_bad_input_is_one_clear_line(procedure: Callable[[ClusterView, str], Plan], name: str, words: str) -> None:
     with pytest.raises(BadInput) as caught:
         procedure(healthy(3, 1).view(), name)
-    assert words in caught.value.seen
+    assert repr(name)[1:-1] in caught.value.seen
+    assert words in str(caught.value)
     assert caught.value.todo
     assert "\n" not in str(caught.value)
 

@@ -61,21 +61,22 @@ def node_ips(plan: Plan) -> tuple[str, ...]:
 
 
 @pytest.mark.parametrize(
-    ("make", "words"),
+    ("make", "named", "data"),
     [
-        (planner("remove", "nowhere"), "there is no node nowhere"),
-        (planner("remove", D), "is no ovn-central member"),
-        (planner("remove", "Node A"), "is no node name"),
-        (planner("add", "../etc"), "is no node name"),
-        (planner("replace", C, C), "can't replace itself"),
-        (planner("replace", D, A), "is no ovn-central member"),
-        (planner("replace", C, "nowhere"), "there is no node nowhere"),
+        (planner("remove", "nowhere"), "nowhere", f"{C}, {D}"),
+        (planner("remove", D), D, "ovn-central"),
+        (planner("remove", "Node A"), "'Node A'", "kubectl get nodes"),
+        (planner("add", "../etc"), "'../etc'", "kubectl get nodes"),
+        (planner("replace", C, C), C, f"ovnswap apply add {C}"),
+        (planner("replace", D, A), D, "ovn-central"),
+        (planner("replace", C, "nowhere"), "nowhere", f"{C}, {D}"),
     ],
 )
-def test_bad_input(make: Planner, words: str) -> None:
+def test_bad_input(make: Planner, named: str, data: str) -> None:
     with pytest.raises(BadInput) as caught:
         make(healthy(3, 1).view())
-    assert words in caught.value.seen
+    assert mentions(caught.value.seen, named)
+    assert mentions(str(caught.value), data)
     assert caught.value.todo
 
 
@@ -276,13 +277,13 @@ def test_three_that_become_two_are_told() -> None:
     assert guarded.remove(healthy(5).view(), C).notes == ()
 
 
-@pytest.mark.parametrize(("members", "left"), [(3, "2 members would be left, which tolerate no failure"), (5, "4 ")])
-def test_a_member_replaces_nobody(members: int, left: str) -> None:
+@pytest.mark.parametrize(("members", "left"), [(3, 2), (5, 4)])
+def test_a_member_replaces_nobody(members: int, left: int) -> None:
     cluster = healthy(members, 1)
     with pytest.raises(BadInput) as refused:
         guarded.replace(cluster.view(), B, C)
     assert mentions(refused.value.seen, B, C)
-    assert numbers_in(refused.value.why)[0] == numbers_in(left)[0]
+    assert numbers_in(refused.value.why)[0] == left
     assert f"--with {names_of(members + 1)[-1]})" in refused.value.todo
     cluster.kill(B)
     with pytest.raises(BadInput, match=f"--with {names_of(members + 1)[-1]}"):

@@ -346,7 +346,7 @@ def test_a_garbled_line_is_named(old: str, new: str, line: int) -> None:
 
 def test_a_half_bracket_is_no_connection() -> None:
     for item in ("(->d64b", "->d64b)", "d64b"):
-        with pytest.raises(Malformed, match="is no connection"):
+        with pytest.raises(Malformed, match=re.escape(item)):
             parse(golden("page-nb-before-kick").replace("->d64b", item))
 
 

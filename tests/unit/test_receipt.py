@@ -8,7 +8,8 @@ from dataclasses import replace
 from pathlib import Path
 
 import pytest
-from support_cli import ovnswap
+from support_cli import error_of, ovnswap
+from support_messages import labeled, mentions, numbers_in
 
 from harness import executors
 from harness.cluster.spec import EXAMPLE_VERSIONS, TODAY, ClusterSpec
@@ -76,14 +77,14 @@ def test_a_report_is_written_replaced_and_fits_its_plan(tmp_path: Path) -> None:
     assert "passed: 2 of " in receipt.words(loaded)
     assert f"1 of {len(FAULTS)} fault types" in receipt.words(loaded)
     assert 0 < loaded.fields["coverage"]["cellsTried"] <= 2 < loaded.fields["coverage"]["cells"]
-    assert f"missing: {len(FAULTS) - 1} of {len(FAULTS)} fault types were not selected" in result.stdout
+    assert [len(FAULTS) - 1, len(FAULTS)] in [numbers_in(text)[:2] for text in labeled(result.stdout, "missing")]
 
 
 def test_a_report_that_cannot_be_written_is_refused_before_any_run(tmp_path: Path) -> None:
     (tmp_path / "file").write_text("")
     result = ovnswap(*REMOVE, "--report", str(tmp_path / "file" / "below"))
     assert result.exit_code == 2
-    assert "can't write to" in result.stderr
+    assert mentions(error_of(result, BadInput).seen, tmp_path / "file" / "below")
 
 
 def test_stories_have_a_line_for_ovsdb() -> None:
@@ -139,5 +140,5 @@ def test_what_is_no_receipt_is_said_in_one_line(text: str, complaint: str) -> No
 
 
 def test_a_receipt_of_another_plan_does_not_fit() -> None:
-    with pytest.raises(BadInput, match="is for plan 'd'"):
+    with pytest.raises(BadInput, match=f"'d'.*{plan().digest}"):
         receipt.fits(receipt.load(written(), "r.json"), plan())

@@ -10,6 +10,7 @@ from pathlib import Path
 import pytest
 from click.testing import Result
 from support_cli import LEAVER, complaint, ovnswap
+from support_messages import mentions
 from support_releases import RELEASED, RELEASES, SAVED, THIRD, WORDS
 
 from harness.errors import ExitCode
@@ -59,9 +60,10 @@ def test_it_is_rehearsed_so_too(saved: Callable[[str, str], Path], commit: str, 
 
 @pytest.mark.parametrize("lab", [f"--begin node-loss@{THIRD}", f"--begin node-loss@{LEAVER}", "--members 5"])
 def test_only_a_cluster_that_has_changed_refuses_it(saved: Callable[[str, str], Path], lab: str) -> None:
-    result = typed("apply", saved("49d622e", "remove"), *lab.split())
+    path = saved("49d622e", "remove")
+    result = typed("apply", path, *lab.split())
     assert result.exit_code == ExitCode.STALE, result.output
-    assert "not those for the cluster as it is" in complaint(result)
+    assert mentions(complaint(result), json.loads(path.read_text())["digest"])
 
 
 @pytest.mark.parametrize("commit", RELEASES)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import gzip
 import json
+import re
 import subprocess
 from pathlib import Path
 
@@ -57,8 +58,7 @@ def test_the_plan_says_what_is_in_the_file_and_backs_up_what_is_there(tmp_path):
     plan = restore(view, str(made(tmp_path / "nb.backup", names=("web", "db"))), "nb")
     assert not plan.refusals
     assert "2 Address_Set" in plan.notes[0]
-    assert " ago and has " in plan.notes[0]
-    assert "hours old" not in plan.notes[0], "it was written just now"
+    assert re.search(r"\b\d+ m?s\b", plan.notes[0]), "it was written just now, so its age is in seconds"
     assert [type(step).__name__ for step in plan.steps[:3]] == ["CompareBackup", "Backup", "RestoreBackup"]
     assert load(data.dump(plan.as_dict()), "plan.json") == plan
 
@@ -74,7 +74,7 @@ def test_a_file_that_can_not_be_restored_is_refused(tmp_path):
     for path, words in cases.items():
         with pytest.raises(BadInput, match=words):
             restore(healthy(3).view(), str(path))
-    with pytest.raises(BadInput, match="is a backup of nb, not of sb"):
+    with pytest.raises(BadInput, match=r"nb\.backup .*\bnb\b.*\bsb\b"):
         restore(healthy(3).view(), str(whole), "sb")
 
 
@@ -84,7 +84,7 @@ def test_a_backup_of_another_cluster_is_refused_before_anything_is_changed(tmp_p
     compare = next(step for step in plan.steps if isinstance(step, CompareBackup))
     same = compare.act(Copies(made(tmp_path / "now", names=())), view)
     assert "Address_Set 1 (now 0)" in same.text
-    with pytest.raises(Refused, match="of another cluster") as refused:
+    with pytest.raises(Refused, match=r"mac_prefix .*0a:ff:ff") as refused:
         compare.act(Copies(made(tmp_path / "other", prefix="0a:ff:ff")), view)
     assert " ovn-nbctl set NB_Global . options:mac_prefix=" in refused.value.todo, "it may have begun anew"
 
@@ -105,7 +105,7 @@ def test_a_backup_with_other_columns_is_refused_though_its_schema_has_the_same_v
     view = healthy(3).view()
     plan = restore(view, str(made(tmp_path / "nb.backup", column="owner")))
     compare = next(step for step in plan.steps if isinstance(step, CompareBackup))
-    with pytest.raises(Refused, match=r"another schema than nb, .*: Address_Set\.owner differ") as refused:
+    with pytest.raises(Refused, match=r"Address_Set\.owner") as refused:
         compare.act(Copies(made(tmp_path / "now")), view)
     typed = refused.value.todo
     assert "get-schema" in typed
@@ -132,7 +132,7 @@ def test_a_file_that_has_changed_since_the_plan_was_made_is_refused(tmp_path):
     step = next(one for one in restore(view, str(path)).steps if isinstance(one, RestoreBackup))
     path.unlink()
     made(path, names=("another",))
-    with pytest.raises(Refused, match="another file than when the plan was made"):
+    with pytest.raises(Refused, match=f"ovnswap plan restore {re.escape(str(path))}"):
         step.act(Copies(path), view)
 
 

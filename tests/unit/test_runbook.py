@@ -7,6 +7,7 @@ from pathlib import Path
 
 import pytest
 from support_documented_page import PAGES, build_page
+from support_messages import mentions
 from support_views import healthy
 
 from harness import runbook, steps
@@ -94,7 +95,7 @@ def test_an_id_of_the_other_database_is_reported() -> None:
     page = f"```\n# kubectl ko nb status\n{status.replace('4984', 'dead')}\n# kubectl ko sb kick dead\n```\n"
     (wrong,) = one(page, healthy(3).view(), C, "a.md").unclear
     assert wrong.line == 4
-    assert wrong.expected == "an id of sb: dead is one of nb"
+    assert mentions(wrong.expected, "dead", "nb", "sb")
 
 
 RUNBOOKS = ROOT / "tests" / "runbooks"
@@ -234,9 +235,7 @@ kubectl set env deploy/ovn-central NODE_IPS="$(IFS=,; echo "${REST[*]}")"
 def test_a_list_that_would_be_empty_here_is_reported() -> None:
     """As where the only member is taken out: nobody types NODE_IPS= then."""
     book = one(SCRIPT, healthy(1).view(), A)
-    assert [part.expected for part in book.unclear if "NODE_IPS" in part.text] == [
-        f"a cluster in which somebody is left besides {A}"
-    ]
+    assert [mentions(part.expected, A) for part in book.unclear if "NODE_IPS" in part.text] == [True]
 
 
 def test_a_literal_runbook_is_taken_literally() -> None:

@@ -261,11 +261,11 @@ def test_a_hit_can_be_typed_again(hit: str) -> None:
 @pytest.mark.parametrize(
     ("text", "complaint"),
     [
-        ("crash", "no place for a fault"),
-        ("1:within:crash@x", "no place for a fault"),
-        ("1:before:flood@x", "no fault 'flood'"),
-        ("1:before:crash", "needs a node"),
-        ("1:before:reset@x", "befalls the operator"),
+        ("crash", "-> STEP:before"),
+        ("1:within:crash@x", "-> STEP:before"),
+        ("1:before:flood@x", "'flood'"),
+        ("1:before:crash", "-> .*1:before:crash@"),
+        ("1:before:reset@x", "-> 1:before:reset$"),
     ],
 )
 def test_a_hit_that_makes_no_sense_is_bad_input(text: str, complaint: str) -> None:

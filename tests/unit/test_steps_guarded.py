@@ -70,20 +70,22 @@ def plan(*steps: Step) -> Plan:
 
 
 @pytest.mark.parametrize(
-    ("bend", "words"),
+    ("bend", "data"),
     [
-        (lambda c: c.uncommitted(NB, 2), "2 entries not committed"),
-        (lambda c: c.change_pending(NB, B), "membership change pending"),
-        (lambda c: c.two_leaders(NB, B), "more than one server calls itself leader"),
-        (lambda c: c.leaderless(NB), "nb has no leader"),
-        (lambda c: c.kill(B), "172.18.0.4 does not answer"),
-        (lambda c: c.ghost(NB, C), "2 servers configured at 172.18.0.5"),
-        (lambda c: c.ghost(NB, B), "2 servers configured at 172.18.0.4"),
-        (lambda c: c.lagging(NB, B, 99), "99 entries behind"),
+        (lambda c: c.uncommitted(NB, 2), (A, 2)),
+        (lambda c: c.change_pending(NB, B), (A, "membership change")),
+        (lambda c: c.two_leaders(NB, B), (A, B, "term")),
+        (lambda c: c.leaderless(NB), ("nb has no leader",)),
+        (lambda c: c.kill(B), (unresponsive(healthy(3).view(), "172.18.0.4"),)),
+        (lambda c: c.ghost(NB, C), (2, "172.18.0.5")),
+        (lambda c: c.ghost(NB, B), (2, "172.18.0.4")),
+        (lambda c: c.lagging(NB, B, 99), (99, "172.18.0.4")),
     ],
 )
-def test_no_change_is_asked_of_a_cluster_that_is_not_in_order(bend: Callable[[Cluster], Cluster], words: str) -> None:
-    assert words in seen(Remove(NB, "172.18.0.5"), bend(healthy(3)))
+def test_no_change_is_asked_of_a_cluster_that_is_not_in_order(
+    bend: Callable[[Cluster], Cluster], data: tuple[object, ...]
+) -> None:
+    assert mentions(seen(Remove(NB, "172.18.0.5"), bend(healthy(3))), *data)
 
 
 def test_followers_that_still_name_a_leader_that_is_gone_are_not_enough() -> None:
@@ -269,16 +271,20 @@ def test_files_that_nobody_can_read_are_cleared_where_the_node_answers() -> None
 
 
 @pytest.mark.parametrize(
-    ("cluster", "words"),
+    ("cluster", "databases"),
     [
-        (healthy(3), "may still be a member of nb and sb"),
-        (healthy(3).half_removed(C), "may still be a member of sb"),
-        (gone(healthy(3)).leaderless(NB), "may still be a member of nb"),
-        (gone(healthy(3), pod=True), "is still on"),
+        (healthy(3), [NB, SB]),
+        (healthy(3).half_removed(C), [SB]),
+        (gone(healthy(3)).leaderless(NB), [NB]),
+        (gone(healthy(3), pod=True), []),
     ],
 )
-def test_files_of_a_member_or_under_a_running_server_are_not_touched(cluster: Cluster, words: str) -> None:
-    assert words in seen(CLEAR, cluster)
+def test_files_of_a_member_or_under_a_running_server_are_not_touched(
+    cluster: Cluster, databases: list[Database]
+) -> None:
+    problem = seen(CLEAR, cluster)
+    assert [database for database in (NB, SB) if mentions(problem, database)] == databases
+    assert mentions(problem, "172.18.0.5" if databases else cluster.pod_on(C).name)
 
 
 def test_files_are_removed_once_the_node_is_out_and_headers_count() -> None:
@@ -592,16 +598,18 @@ def test_a_rollout_that_was_left_running_is_only_paused_if_the_pod_is_done() -> 
 
 
 @pytest.mark.parametrize(
-    ("bend", "words"),
+    ("bend", "data"),
     [
-        (lambda c: c.kill(C), "does not answer"),
-        (lambda c: c.uncommitted(SB, 1), "not committed"),
-        (lambda c: c.lagging(NB, B, 50), "50 entries behind"),
-        (lambda c: c.ghost(SB, B), "2 servers configured"),
+        (lambda c: c.kill(C), (unresponsive(healthy(3).view(), "172.18.0.5"),)),
+        (lambda c: c.uncommitted(SB, 1), (SB, 1)),
+        (lambda c: c.lagging(NB, B, 50), (NB, 50, "172.18.0.4")),
+        (lambda c: c.ghost(SB, B), (SB, 2, "172.18.0.4")),
     ],
 )
-def test_no_pod_is_let_go_while_the_cluster_is_not_in_order(bend: Callable[[Cluster], Cluster], words: str) -> None:
-    assert words in seen(RollNextPod(1, 3, last=A), bend(rolling(healthy(3))))
+def test_no_pod_is_let_go_while_the_cluster_is_not_in_order(
+    bend: Callable[[Cluster], Cluster], data: tuple[object, ...]
+) -> None:
+    assert mentions(seen(RollNextPod(1, 3, last=A), bend(rolling(healthy(3)))), *data)
 
 
 DIES = ((RollNextPod(1, 3, last=A), C), (KeepPodForLast(C), A))

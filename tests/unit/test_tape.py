@@ -79,14 +79,14 @@ def test_text_is_read_back(source: Source) -> None:
 @pytest.mark.parametrize(
     ("text", "complaint"),
     [
-        ("", "'' is no tape"),
-        ("random 7", "'random 7' is no tape"),
-        (f"tape/{VERSION + 1}; happy", f"version {VERSION + 1}; this ovnswap reads version {VERSION}"),
-        ("tape/1", "'' is no source"),
-        ("tape/1; sideways 7", "'sideways 7' is no source"),
-        ("tape/1; pct0 7", "is no source"),
-        ("tape/1; happy; delay=3", "'delay=3' is no choice"),
-        ("tape/1; happy; delay#0=3", "'delay#0=3' is no choice"),
+        ("", f"''.*tape/{VERSION};"),
+        ("random 7", f"'random 7'.*tape/{VERSION};"),
+        (f"tape/{VERSION + 1}; happy", rf"version {VERSION + 1}\b.*version {VERSION}\b"),
+        ("tape/1", "''.*pctDEPTH SEED"),
+        ("tape/1; sideways 7", "'sideways 7'.*pctDEPTH SEED"),
+        ("tape/1; pct0 7", "'pct0 7'.*pctDEPTH SEED"),
+        ("tape/1; happy; delay=3", "'delay=3'.*NAME#NTH=VALUE"),
+        ("tape/1; happy; delay#0=3", "'delay#0=3'.*NAME#NTH=VALUE"),
     ],
 )
 def test_text_that_is_no_tape_is_bad_input(text: str, complaint: str) -> None:
