@@ -34,7 +34,7 @@ def test_it_has_what_a_review_board_asks_for(tmp_path: Path) -> None:
         assert words in page
 
 
-#: One test requires this phrase and another forbids it, so a rewording cannot silently disable the second test.
+#: A positive and a negative assertion share this phrase, so a rewording cannot silently disable the negative one.
 IRREVERSIBLE = "Point of no return"
 
 

@@ -30,7 +30,7 @@ from harness.steps import Remove
 SPARE = "kube-ovn-control-plane4"
 
 
-#: One test requires this phrase and another forbids it, so a rewording cannot silently disable the second test.
+#: A positive and a negative assertion share this phrase, so a rewording cannot silently disable the negative one.
 OUTAGE = "no majority"
 
 

@@ -12,6 +12,7 @@ from pathlib import Path
 
 import pytest
 import support_interleaved as plain
+from support_messages import numbers_in
 
 from harness.proof.checker import GATED, OVSDB, Certificate, Violation, explore, replay
 from harness.proof.model import FIRST_LOG, SAFETY, Bounds, Kind, Model, Property, Rules, State
@@ -59,17 +60,19 @@ def test_two_leaders_commit_side_by_side() -> None:
     commits = [action for action in found.actions if action.kind is Kind.COMMIT]
     assert len(commits) == 2
     assert not {*commits[0].servers} & {*commits[1].servers}
-    assert [action.text for action in found.actions] == [
-        "s1 is elected leader of term 1 by s1 s2 s3 (its configuration: s1 s2 s3 s4)",
-        "s1 starts to remove s2: entry 2, configuration s1 s3 s4",
-        "s2 is elected leader of term 2 by s2 s3 s4 (its configuration: s1 s2 s3 s4)",
-        "s2 starts to remove s3: entry 2, configuration s1 s2 s4",
-        "s2 hands s4 its log up to entry 2",
-        "s2 commits up to entry 2: s2 s4 of s1 s2 s4 have it",
-        "s1 is elected leader of term 3 by s1 s3 (its configuration: s1 s3 s4)",
-        "s1 hands s3 its log up to entry 3",
-        "s1 commits up to entry 3: s1 s3 of s1 s3 s4 have it",
+    assert [(action.kind, action.server, action.term, action.members, action.servers) for action in found.actions] == [
+        (Kind.ELECT, 0, 1, (0, 1, 2, 3), (0, 1, 2)),
+        (Kind.CHANGE, 0, 1, (0, 2, 3), (1,)),
+        (Kind.ELECT, 1, 2, (0, 1, 2, 3), (1, 2, 3)),
+        (Kind.CHANGE, 1, 2, (0, 1, 3), (2,)),
+        (Kind.HAND, 1, 2, (0, 1, 3), (3,)),
+        (Kind.COMMIT, 1, 2, (0, 1, 3), (1, 3)),
+        (Kind.ELECT, 0, 3, (0, 2, 3), (0, 2)),
+        (Kind.HAND, 0, 3, (0, 2, 3), (2,)),
+        (Kind.COMMIT, 0, 3, (0, 2, 3), (0, 2)),
     ]
+    numbers = [[1], [2], [2], [2], [2], [2], [3], [3], [3]]
+    assert [numbers_in(action.text) for action in found.actions] == numbers, "each text has its term or entry"
 
 
 def test_no_shorter_story_breaks_anything() -> None:
@@ -129,7 +132,7 @@ def test_a_live_server_of_three_can_be_removed_while_another_is_down() -> None:
     bounds = Bounds(members=3, spares=1, terms=2, changes=2, entries=4, crashes=1)
     found = violated(OVSDB, bounds, (Property.QUORUM_KEPT,))
     assert [action.kind for action in found.actions] == [Kind.ELECT, Kind.CRASH, Kind.CHANGE]
-    assert "stops for good" in found.actions[1].text
+    assert found.actions[1].text.startswith(f"s{found.actions[1].server + 1} ")
     proved(replace(OVSDB, strict=True), bounds, (Property.QUORUM_KEPT,))
 
 

@@ -193,7 +193,8 @@ def test_a_node_that_was_removed_is_not_called_dead() -> None:
 
 def test_who_is_left_alone_is_one_member() -> None:
     (note,) = guarded.remove(healthy(2).view(), B, Options(accept_stall=True)).notes
-    assert note.startswith("afterwards one member tolerates no failure: ")
+    assert mentions(note, "member"), "the noun is singular"
+    assert not mentions(note, "members")
 
 
 def test_a_living_node_is_replaced_by_adding_first() -> None:

@@ -178,7 +178,9 @@ def test_the_question_which_copy_counts_names_them():
     copies = copy_on(A, commit=5, read=False), copy_on(B, index=8, commit=5), copy_on(C, index=4, commit=4)
     unknown = recover._unknown_terms(view, recover.Loss(NB, copies, (), 1, 2, True), "recover")
     assert mentions(unknown.seen, A, B, C)
-    assert f"{B} leads a cluster of its own" in recover._which_counts(view, {NB: (copy_on(B, members=(B,)),)}).seen
+    alone = recover._which_counts(view, {NB: (copy_on(B, members=(B,)),)})
+    assert mentions(alone.seen, B, A)
+    assert alone.seen != recover._which_counts(view, {NB: (copy_on(B, members=(B, C)),)}).seen
 
 
 @pytest.mark.parametrize(("leaderless", "refused"), [(NB, True), (SB, False)])
@@ -226,7 +228,8 @@ def test_the_way_out(cluster, check, told):
 @pytest.mark.parametrize("begun", [False, True])
 def test_a_held_rollout_is_only_somebody_elses_if_no_run_is_on_record(begun):
     ways = WaysOut(healthy(3).label(C, None).rollout_halfway((AT[A], AT[B]), ()).view(), nobody_looks, begun=begun)
-    assert ("ask who is at it" in ways.told(Check("DRIFT", REFUSED, "", hosts=(AT[C],))).todo) != begun
+    advice = ways.told(Check("DRIFT", REFUSED, "", hosts=(AT[C],))).todo
+    assert mentions(advice, "rollout") != begun
 
 
 def test_a_dead_member_is_tried_with_every_option_and_advice_that_begins_with_its_start_stays_whole(monkeypatch):

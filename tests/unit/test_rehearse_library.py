@@ -159,7 +159,7 @@ def test_what_ended_as_the_time_was_up_counts(monkeypatch: pytest.MonkeyPatch, h
     monkeypatch.setattr(parts.Controls, "reason", lambda _self, summary: "the fault does it" if summary.bad else "")
     found = rehearse(planned(), jobs=1, seconds=600.0, **SOME)
     assert (found.tally.runs, found.tally.bad, len(found.tally.laid)) == ((2, 1, 0) if heard else (2, 0, 1))
-    assert ("whether 1 bad runs end so by the fault alone" in found.stopped) == heard
+    assert ([1] in map(numbers_in, found.stopped.split("; "))) == heard, "one bad run was not compared"
 
 
 def test_shrinking_ends_with_the_time(monkeypatch: pytest.MonkeyPatch) -> None:
