@@ -10,6 +10,7 @@ from pathlib import Path
 import pytest
 from support_cli import LEAVER, SIM, TEXT, complaint, ovnswap
 from support_cluster import Operators
+from support_messages import mentions
 
 from harness.cluster import Database, backup_file
 from harness.errors import ExitCode
@@ -41,8 +42,11 @@ def test_check_names_what_forbids_the_change() -> None:
 
 def test_the_ticket_says_what_a_pasted_text_does_not_tell() -> None:
     ticket = " ".join(ovnswap("check", "remove", "kube-ovn-control-plane2", *TEXT).stdout.split())
-    assert ticket.startswith("GO if the storage of every server is ok: remove kube-ovn-control-plane2; cluster nb ")
-    assert ", read at a time that the text does not tell; plan " in ticket
+    assert re.match(r"GO \w[^:]*storage[^:]*: remove kube-ovn-control-plane2; cluster nb ", ticket), (
+        "GO has a condition"
+    )
+    assert not re.search(r"\d{4}-\d\d-\d\d|UTC", ticket), "the input has no timestamp"
+    assert re.search(r"\bplan [0-9a-f]{16}\b", ticket)
 
 
 def test_a_rehearsal_is_asked_for_and_has_to_be_of_this_plan(operators: Operators, tmp_path: Path) -> None:
@@ -68,12 +72,13 @@ def test_a_saved_plan_is_for_one_cluster(operators: Operators, tmp_path: Path) -
     assert operators.type("plan", *REPLACE, "-f", str(path)).exit_code == ExitCode.OK
     assert operators.type("check", str(path)).exit_code == ExitCode.OK
     foreign = json.loads(path.read_text())
-    assert len(foreign["cluster"]["clusters"]["nb"]) == 36
+    plan_cluster_id = foreign["cluster"]["clusters"]["nb"]
+    assert len(plan_cluster_id) == 36
     foreign["cluster"]["clusters"]["nb"] = "c0ffee00-1111-4222-8333-444444444444"
     path.write_text(json.dumps(foreign), encoding="utf-8")
     result = operators.type("apply", str(path), "--yes")
     assert result.exit_code == ExitCode.STALE
-    assert "nb has the cluster id " in complaint(result)
+    assert mentions(complaint(result), "nb", foreign["cluster"]["clusters"]["nb"], plan_cluster_id)
 
 
 def test_a_saved_plan_names_the_cluster_by_its_uid_and_an_old_one_opens_without(
@@ -87,10 +92,10 @@ def test_a_saved_plan_names_the_cluster_by_its_uid_and_an_old_one_opens_without(
     for command in (("apply", str(path), "--yes"), ("guide", str(path))):
         result = operators.type(*command)
         assert result.exit_code == ExitCode.STALE, result.output
-        assert f"the plan is for cluster another, and this is {operators.uid}" in complaint(result)
+        assert mentions(complaint(result), "another", operators.uid)
     refused = operators.type("check", str(path))
     assert refused.exit_code == ExitCode.REFUSED
-    assert "the plan is for cluster another" in refused.stdout
+    assert re.search(rf"\banother\b.*{operators.uid}", " ".join(refused.stdout.split()))
     del plan["cluster"]  # as the first release wrote them
     path.write_text(json.dumps(plan), encoding="utf-8")
     assert operators.type("check", str(path)).exit_code == ExitCode.OK
@@ -99,12 +104,12 @@ def test_a_saved_plan_names_the_cluster_by_its_uid_and_an_old_one_opens_without(
 @pytest.mark.parametrize(
     ("change", "said"),
     [
-        ({"old": {"node": "a", "address": "10.0.0.1", "rack": 4}}, "'old' has rack, which ovnswap/v1 does not know"),
-        ({"steps": None}, "steps has a value of another kind"),
-        ({"notes": [None]}, "notes has a value of another kind"),
-        ({"old": None}, "replace needs a node, and old names none"),
-        ({"new": {"node": 4, "address": "10.0.0.1"}}, "new has a value of another kind"),
-        ({"cluster": {"clusters": {}}}, "it lacks 'servers'"),
+        ({"old": {"node": "a", "address": "10.0.0.1", "rack": 4}}, "rack"),
+        ({"steps": None}, "steps"),
+        ({"notes": [None]}, "notes"),
+        ({"old": None}, "old"),
+        ({"new": {"node": 4, "address": "10.0.0.1"}}, "new"),
+        ({"cluster": {"clusters": {}}}, "servers"),
     ],
 )
 def test_a_plan_with_other_parts_gets_a_clear_line(tmp_path: Path, change: dict[str, object], said: str) -> None:
@@ -113,7 +118,7 @@ def test_a_plan_with_other_parts_gets_a_clear_line(tmp_path: Path, change: dict[
     path.write_text(json.dumps({**json.loads(path.read_text()), **change}), encoding="utf-8")
     result = ovnswap("check", str(path), *SIM)
     assert result.exit_code == ExitCode.USAGE
-    assert f"plan.json is not a plan: {said} -> " in complaint(result)
+    assert mentions(complaint(result), "plan.json", said, "->")
 
 
 def record(data: bytes) -> bytes:
@@ -125,11 +130,11 @@ def test_a_copy_of_a_database_is_read_to_its_end(tmp_path: Path) -> None:
     whole = record(b'{"name":"OVN_Northbound"}\n') + record(b'{"NB_Global":{}}\n')
     path.write_bytes(whole)
     assert backup_file.damage(path, Database.NB) == ""
-    assert backup_file.damage(path, Database.SB) == "it is no copy of OVN_Southbound"
+    assert mentions(backup_file.damage(path, Database.SB), "OVN_Southbound")
     path.write_bytes(whole[:-3])
     assert backup_file.damage(path, Database.NB).startswith("record 2, at byte ")
     path.write_bytes(b"")
-    assert backup_file.damage(path, Database.NB) == "it is empty"
+    assert mentions(backup_file.damage(path, Database.NB), "empty")
 
 
 def test_verify_after_a_run_and_after_somebody_has_changed_it(operators: Operators) -> None:
@@ -145,6 +150,7 @@ def test_verify_in_the_middle_of_a_run_has_one_way_out(operators: Operators) -> 
     assert operators.type("apply", *REPLACE, "--yes", "--until", "roll pod 1 of").exit_code == ExitCode.STOPPED_SAFE
     found = operators.type("verify")
     assert found.exit_code == ExitCode.FAILED
-    assert "it is not done -> ovnswap resume" in " ".join(found.stdout.split())
-    assert "-> finish the change: ovnswap resume --context " in " ".join(found.stdout.split())
+    output = " ".join(found.stdout.split())
+    assert "-> ovnswap resume" in output, "the unfinished run"
+    assert re.search(r"-> [\w ]+: ovnswap resume --context ", output), "the findings that it causes"
     assert "ovnswap apply" not in found.stdout

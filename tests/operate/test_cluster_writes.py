@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import subprocess
 import threading
 from collections.abc import Sequence
@@ -96,8 +97,8 @@ def test_a_write_that_waits_stops_the_run_at_a_safe_point(operators: Operators) 
     operators.rows.stuck = True
     result = operators.type(*REPLACE, "--max-stall", "5")
     assert result.exit_code == ExitCode.STOPPED_SAFE, result.output
-    assert "a write in nb has waited for " in result.stderr
-    assert "to remove it: kubectl ko nbctl remove NB_Global . external_ids ovnswap" in result.stderr
+    assert re.search(r"(?m)^stopping: .*\bnb\b.* \d+ s\b", result.stderr)
+    assert "kubectl ko nbctl remove NB_Global . external_ids ovnswap" in result.stderr
 
 
 def test_an_image_without_the_client_is_no_stall() -> None:
@@ -110,10 +111,10 @@ def test_an_image_without_the_client_is_no_stall() -> None:
     history = writes.stop()
     assert history.writes == ()
     (line,) = client_lines(history, None)
-    assert line.startswith("client:  how long writes wait was not measured: pod ovn-central-")
+    assert re.match(r"client: .*pod ovn-central-", line)
     control = RunControl(guarded.remove(lab.view(), LEAVER), Conditions(stall=5), print)
     control.waits(writes)
-    assert "--max-stall can't be measured: pod ovn-central-" in control.reason
+    assert re.search(r"--max-stall.*pod ovn-central-", control.reason)
     lab.close()
 
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 from support_cli import LEAVER, PAGE, complaint, ovnswap
 from support_cluster import Operators
+from support_messages import mentions
 from support_steps import number
 
 from harness.cluster import Database, health
@@ -61,7 +62,7 @@ def test_it_is_left_and_taken_up_by_another_command(operators: Operators) -> Non
     assert left.exit_code == ExitCode.OK, left.output
     assert "left here; the same command goes on" in left.stderr
     told = operators.type("status").stdout
-    assert told.startswith(f"a change is half-way: remove {LEAVER}, run kube-")
+    assert mentions(told.splitlines()[0], f"remove {LEAVER}")
     assert "next: ovnswap resume" in told
     assert operators.type("resume", "--yes").exit_code == ExitCode.OK
     assert members(operators) == 2

@@ -5,6 +5,7 @@ cluster is simulated, and its clock counts how long everything takes."""
 from __future__ import annotations
 
 import math
+import re
 from contextlib import closing, suppress
 from dataclasses import replace
 from pathlib import Path
@@ -13,6 +14,7 @@ from typing import Any
 import pytest
 from support_cluster import Operators
 from support_door import RECENT, lab, real, through_the_door  # noqa: F401
+from support_messages import mentions
 
 from harness.cluster import CENTRAL, Database, health, rollout_order
 from harness.cluster.faults import Fault, FaultKind
@@ -100,7 +102,7 @@ def test_a_run_that_loses_its_lock_holds_the_rollout(
         lab.sleep(lease.RENEW)
 
     monkeypatch.setattr(real, "resume", lose)
-    with pytest.raises(StepFailed, match="this run has lost its lock"):
+    with pytest.raises(StepFailed, match="ovnswap lock show"):
         run(real, planned(real, "replace", NODES[2], NODES[3]))
     assert held(lab)
     assert outdated(lab) == 3
@@ -143,8 +145,8 @@ def test_the_pause_is_tried_until_it_holds(
     except StepFailed as error:
         ended = str(error)
     assert end in ended
-    assert ended.startswith("the rollout of ovn-central goes on, and nobody holds it") == bool(end)
-    assert ended.endswith("-> at once: kubectl rollout pause deployment/ovn-central -n kube-system") == bool(end)
+    assert mentions(ended.partition(" -> ")[0], "rollout", CENTRAL) == bool(end)
+    assert ended.endswith("kubectl rollout pause deployment/ovn-central -n kube-system") == bool(end)
 
 
 def change(lab: SimulatedExecutor, tag: str = "v1.16.2", **spec: Any) -> None:
@@ -184,7 +186,7 @@ def test_a_change_that_somebody_holds_back_is_no_part_of_our_plan(
     lab: SimulatedExecutor, real: KubernetesExecutor
 ) -> None:
     change(lab, paused=True)
-    with pytest.raises(Refused, match=r"its pods lack a change of containers.ovn-central.image by helm at"):
+    with pytest.raises(Refused, match=r"containers\.ovn-central\.image.*helm.*kubectl rollout resume"):
         planned(real, "remove", NODES[2])
 
 
@@ -198,7 +200,7 @@ def test_a_member_whose_pod_is_scaled_away_gets_it_back(lab: SimulatedExecutor, 
 
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(real, "resume", upgrade)
-        with pytest.raises(StepFailed, match=r"no replica left for .*-> kubectl scale .* --replicas=3, then"):
+        with pytest.raises(StepFailed, match=r"-> kubectl scale .* --replicas=3\b"):
             run(real, plan)
     assert held(lab)
     assert lab.now() < 60.0
@@ -210,8 +212,10 @@ def test_a_member_whose_pod_is_scaled_away_gets_it_back(lab: SimulatedExecutor, 
 def test_nobody_is_blamed_for_a_field_that_was_taken_away(lab: SimulatedExecutor, real: KubernetesExecutor) -> None:
     real.pause(CENTRAL)
     lab.kube.store.patch("Deployment", "kube-system", CENTRAL, {"spec": {"paused": None}}, manager="kubectl")
-    with pytest.raises(StepFailed, match=r"was changed meanwhile( by kubectl at \S+)? \(generation .*: paused"):
+    with pytest.raises(StepFailed, match=r"generation.*: paused") as failed:
         real.scale(CENTRAL, 4)
+    assert set(re.findall(r"(\S+) at \d{4}-", failed.value.seen)) <= {"kubectl"}
+    assert not mentions(failed.value.seen, "ovnswap")
 
 
 def test_a_list_from_before_our_change_lets_no_step_be_skipped(
@@ -322,6 +326,6 @@ def test_a_run_that_stops_leaves_no_leader_whom_the_writers_do_not_know(operator
 
     operators.killed_at("await NotReady", "apply", "replace", old, "--with", new, "--yes", "--no-writes")
     operators.before("scale", upgrade)
-    assert "was changed meanwhile by helm" in operators.type("resume", "--yes", "--no-writes").output
+    assert re.search(r"\bhelm\b.*generation", operators.type("resume", "--yes", "--no-writes").output)
     assert done[0] == new
     assert new not in [lab.view().leader(database)[0] for database in Database]

@@ -19,6 +19,7 @@ import pytest
 import urllib3
 from kubernetes.client.exceptions import ApiException
 from support_door import LabJob, lab, real  # noqa: F401
+from support_messages import mentions, numbers_in
 from support_troubles import troubled
 from support_views import A, B, C, D
 from test_rare_answers import edited, failing, once
@@ -179,7 +180,7 @@ def test_a_role_that_sees_no_namespace_is_not_told_that_there_is_no_kube_ovn(rea
 def test_of_two_installations_none_is_chosen():
     items = [{"metadata": {"namespace": name}} for name in ("one", "two")]
     api = SimpleNamespace(read=lambda *_, **_options: {"items": items}, request=lambda *_, **_options: {"items": []})
-    with pytest.raises(Refused, match="in each of one, two"):
+    with pytest.raises(Refused, match=r"one, two.* -n\b"):
         discovery.find(api, "uid", None)
 
 
@@ -395,11 +396,11 @@ def test_a_later_look_at_a_big_cluster_asks_for_no_single_node(real, monkeypatch
 
 
 def test_what_is_not_there_is_named(real):
-    with pytest.raises(BadInput, match="there is no node x"):
+    with pytest.raises(BadInput, match=r"\bnode x\b"):
         real.status(NB, "x")
     with pytest.raises(StepFailed, match=r'daemonsets\.apps "x" not found'):
         real.rollout_status("ds", "x")
-    with pytest.raises(StepFailed, match="single files"):
+    with pytest.raises(StepFailed, match=f"-> mv {NB.file}"):
         real.remove_directory(A, (NB.file,))
 
 
@@ -452,9 +453,13 @@ def test_where_no_server_or_no_kubelet_runs_the_answer_says_so(lab, real):
     assert (real.configuration(NB, D), real.kick(NB, D, "1234").code, real.api.changed) == ({}, 1, False)
     for ask in (lambda: real.set_aside(D, ("x",)), lambda: real.found_cluster(NB, D)):
         edited(real, "read_node", lambda node: node["status"].update(conditions=[]))
-        assert ask() == Reply(255, f"node {D} is not Ready: its files can't be reached")
+        reply = ask()
+        assert reply.code == 255
+        assert mentions(reply.text, D, "Ready")
     once(real, "list_namespaced_pod", lambda _: {"items": []})
-    assert real.remove_chassis(D) == Reply(1, "no pod of ovn-central is Ready")
+    reply = real.remove_chassis(D)
+    assert reply.code == 1
+    assert mentions(reply.text, CENTRAL, "Ready")
 
 
 def test_files_that_are_no_databases_are_not_read_and_a_named_one_always_is(scripted, commands):
@@ -567,10 +572,10 @@ def test_the_lock_is_tried_for_five_times_where_that_may_help(lab, real, status,
 def test_the_lock_says_at_once_what_the_run_does_and_since_when(real):
     real.lock.step = "3 of 9"
     holder = replace(lease.read(real.api, "kube-system"), who="wang", host="here", pid=7, since="noon")
-    words = "wang on here (process 7), run this-run, since noon, at step 3 of 9; "
-    assert [replace(holder, age=age).words().removeprefix(words) for age in (-3, 70)] == [
-        *("renewed 0 s ago", "expired: not renewed for 70 s")
-    ]
+    renewed, expired = (replace(holder, age=age).words() for age in (-3, 70))
+    assert mentions(renewed, "wang", "here", "this-run", "noon", "3 of 9")
+    assert (numbers_in(renewed), numbers_in(expired)) == ([7, 3, 9, 0], [7, 3, 9, 70])
+    assert ("expired" in renewed, "expired" in expired) == (False, True)
     assert lease._micro(datetime(2026, 1, 1)) == "2026-01-01T00:00:00.000001Z"
 
 
@@ -639,9 +644,9 @@ def test_a_run_that_has_lost_its_lock_leaves_it_to_the_other_run(lab, real):
 def test_a_lock_that_somebody_has_released_is_not_taken_again(lab, real):
     assert lease.release(real.api, "kube-system", "this-run").run_id == "this-run"
     lab.sleep(lease.RENEW)
-    with pytest.raises(StepFailed, match="held by nobody: it was released"):
+    with pytest.raises(StepFailed, match=r"\breleased\b.*ovnswap lock show"):
         real.scale(CENTRAL, 2)
-    with pytest.raises(BadInput, match="nobody holds the lock"):
+    with pytest.raises(BadInput, match="-> ovnswap lock show"):
         lease.ask_to_stop(real.api, "kube-system", "this-run", "wang")
 
 

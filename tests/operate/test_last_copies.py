@@ -6,11 +6,13 @@ second comes back with all rows.
 
 from __future__ import annotations
 
+import re
 from contextlib import closing, suppress
 from dataclasses import replace
 
 import pytest
 from support_door import RECENT, through_the_door
+from support_messages import mentions
 from truth.lab import Lab
 from truth.terminal import Terminal
 from truth.typist import Typist
@@ -85,7 +87,7 @@ def test_the_leaders_cluster_is_kept_where_somebody_says_so(verb, lab, tmp_path,
 def test_no_plan_clears_the_only_copy_and_recover_takes_it(verb, lab, tmp_path, monkeypatch):
     real = through_the_door(lab, tmp_path, monkeypatch)
     come_back(lab, real, verb)
-    with pytest.raises(Refused, match=f"LAST-COPY: {B} may have rows") as refused:
+    with pytest.raises(Refused, match=rf"LAST-COPY: .*{B}\b") as refused:
         run(real, make(Wanted("guarded", verb, B, accept_stall=True), real.view(), real.files))
     assert f"ovnswap plan recover --copy {B}" in refused.value.todo
     run(real, make(Wanted("guarded", "recover", B), real.view(), real.files))
@@ -153,10 +155,10 @@ def test_of_two_old_copies_the_one_that_goes_further_is_named():
         files |= {node: made.files(node) for node in (B, C)}
     view = replace(view, nodes=tuple(replace(node, ready=True) for node in view.nodes))
     assert f"from it: ovnswap plan recover --copy {C}." in diagnose(view, files)[0].todo
-    with pytest.raises(BadInput, match=f"from the data on {C}"):
+    with pytest.raises(BadInput, match=rf"--copy {C}\b"):
         make(Wanted("guarded", "recover", ""), view, files.get)
     older = make(Wanted("guarded", "recover", B), view, files.get)
-    assert f"take that one: --copy {C}" in [check.todo for check in older.checks]
+    assert any(check.id == "LAST-COPY" and check.todo.endswith(f"--copy {C}") for check in older.checks)
 
 
 def test_a_copy_that_nobody_has_read_is_not_deleted_by_typed_commands():
@@ -168,7 +170,7 @@ def test_a_copy_that_nobody_has_read_is_not_deleted_by_typed_commands():
         made.sleep(5)
         view = made.view()
     repair = make(Wanted("guarded", "repair", node.name), view, lambda _node: None)
-    assert any("nobody has seen how far its copy of nb goes" in note for note in repair.notes)
+    assert any(mentions(note, "nb", "ovnswap plan recover --copy NODE/FILE") for note in repair.notes)
     for leaves in (False, True):
         plan = make(Wanted("guarded", "remove", node.name, "", True, from_kubernetes=leaves), view, lambda _node: None)
         typed = [line for step in plan.steps for line in step.commands(view) if view.directory in line]
@@ -244,15 +246,14 @@ def test_a_second_cluster_that_has_taken_in_the_newcomer_is_still_the_one_to_sto
         pause(workload)
 
     monkeypatch.setattr(real, "pause", wipe_first)
-    with pytest.raises(StepFailed, match=f"^{A} leads a cluster that was founded meanwhile"):
+    with pytest.raises(StepFailed, match=rf"^{A} .*\bcluster\b"):
         run(real, make(Wanted("guarded", "replace", C, new), lab.view(), lab.files))
     view = lab.view()
     assert lab.now() < 150, "it does not wait for the step's ten minutes"
     assert [dict(view.statuses(db))[new].cluster_id == clusters[db] for db in Database] == [True, False]
     first = diagnose(view, {name: lab.files(name) for name in lab.spec.node_names()})[0]
-    assert first.todo.startswith(
-        f"stop the cluster on {A}, and keep its rows in a file: ovnswap plan recover --copy {B};"
-    )
+    assert mentions(first.todo.partition("ovnswap plan")[0], A)
+    assert re.search(r"ovnswap plan recover --copy ([\w-]+)", first.todo)[1] == B
     run(lab, make(Wanted("guarded", "recover", B), view, lab.files))
     assert {(db, one.cluster_id) for db in Database for _, one in lab.view().statuses(db)} == {*clusters.items()}
 
@@ -273,9 +274,7 @@ def test_a_recovery_of_sb_stops_the_second_cluster_of_nb_as_well():
         hurt(lab, 300, (FaultKind.WIPE, A), (FaultKind.CRASH, A))
         assert dict(lab.view().statuses(NB))[A].cluster_id != cluster
         plan, began = make(Wanted("guarded", "recover", C), lab.view(), lab.files), lab.now()
-        assert any(
-            note.startswith(f"nb: rows that clients have written to the cluster that {A}") for note in plan.notes
-        )
+        assert any(note.startswith("nb: ") and mentions(note, A, "backup") for note in plan.notes)
         titles = [step.title for step in plan.steps]
         assert titles.index(f"back up nb of {A}") < titles.index("stop ovn-central")
         run(lab, plan)

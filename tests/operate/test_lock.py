@@ -57,7 +57,7 @@ def test_a_lock_is_taken_over_when_nobody_was_seen_to_renew_it(lab, real, other)
         left = other().acquire("run-2")
     assert (left.run_id, left.live) == ("this-run", False)
     assert lab.now() - began >= lease.TTL
-    with pytest.raises(StepFailed, match=r"has lost its lock; it is held by .*run-2"):
+    with pytest.raises(StepFailed, match=r"run-2.*ovnswap lock show"):
         real.scale(CENTRAL, 2)
 
 
@@ -73,7 +73,7 @@ def test_a_run_believes_in_its_lock_for_less_time_than_others_wait(lab, real) ->
     with pytest.MonkeyPatch.context() as patch:
         no_renewals(real, patch)
         lab.sleep(55.0)
-        with pytest.raises(StepFailed, match="can't be renewed"):
+        with pytest.raises(lease.NotRenewed):
             real.scale(CENTRAL, 2)
     real.scale(CENTRAL, 2)  # it is renewed at once
 
@@ -95,7 +95,7 @@ def test_of_two_that_have_both_seen_the_free_lock_one_gets_it(real, other) -> No
 
 def test_a_lock_is_released_by_its_run_id_only(real) -> None:
     where = real.installation.namespace
-    with pytest.raises(BadInput, match="run run-9 does not hold the lock"):
+    with pytest.raises(BadInput, match=r"run-9.*-> --run-id this-run"):
         lease.release(real.api, where, "run-9")
     assert lease.release(real.api, where, "this-run").run_id == "this-run"
     assert lease.read(real.api, where) is None

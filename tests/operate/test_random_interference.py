@@ -234,7 +234,9 @@ def test_the_printed_commands_lead_to_order_when_the_first_node_founds_a_cluster
         recover = ("apply", *advice[1].split(), *quietly)
         if cut_off:
             operators.killed_at(cut_off, *recover)
-        assert "every step was done" in complaint(operators.type(*recover)), "the first change is still to be made"
+        assert complaint(operators.type(*recover)).startswith("ovnswap: failed: "), (
+            "the first change is still to be made"
+        )
         assert " ".join(command) in operators.type("status").stdout
         done = operators.type("apply", *command, *quietly)
         assert done.exit_code == 0, done.output

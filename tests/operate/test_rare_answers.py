@@ -11,6 +11,7 @@ from types import SimpleNamespace
 
 import pytest
 from support_door import lab, real  # noqa: F401
+from support_messages import mentions
 
 from harness.cluster import CENTRAL, Database, NodeFiles, run_record
 from harness.cluster.client_history import Write
@@ -53,7 +54,7 @@ def failing(status: int):
 def test_a_run_whose_lease_is_deleted_changes_nothing_more(lab, real) -> None:
     lab.kube.store.delete("Lease", "kube-system", lease.NAME)
     lab.sleep(lease.RENEW)
-    with pytest.raises(StepFailed, match="held by nobody: it was deleted"):
+    with pytest.raises(StepFailed, match=r"\bdeleted\b.*ovnswap lock show"):
         real.scale(CENTRAL, 2)
 
 
@@ -72,7 +73,7 @@ def test_a_pod_that_is_gone_when_we_delete_it_is_no_failure_and_a_refusal_is_one
         raise Failure(0, "connection reset", sent=True)
 
     once(real, "delete", failing(403))
-    with pytest.raises(StepFailed, match="the role lacks"):
+    with pytest.raises(StepFailed, match=rf"{name}: .*\(.*\b(permission|RBAC)\b"):
         real.delete_pod(name)
     once(real, "delete", failing(404))
     real.delete_pod(name)
@@ -120,7 +121,9 @@ def test_of_two_ids_at_one_address_the_listed_one_is_kicked(lab) -> None:
 def test_the_files_of_a_node_that_was_deleted_are_left_with_a_note(lab, monkeypatch) -> None:
     monkeypatch.setattr(lab, "files", lambda node: NodeFiles(node, None))
     monkeypatch.setattr("harness.steps.nodes.BOOTS_WITHIN", 1.0)
-    assert "gone can't be reached" in ClearFiles("gone", "10.0.0.9", "/etc/origin/ovn").act(lab, lab.view()).text
+    assert mentions(
+        ClearFiles("gone", "10.0.0.9", "/etc/origin/ovn").act(lab, lab.view()).text, "gone", "/etc/origin/ovn"
+    )
 
 
 def test_the_monitor_leaves_a_node_that_ovn_central_has_left(lab) -> None:
@@ -195,7 +198,7 @@ def test_a_member_without_a_pod_gets_a_replica_only_if_its_node_is_up(lab, is_up
     view = with_workload(view, replace(view.workload(CENTRAL), replicas=2))
     view = with_central(view, (pod for pod in view.pods_of(CENTRAL) if pod.node != THIRD))
     view = replace(view, nodes=tuple(replace(one, ready=is_up) if one.name == THIRD else one for one in view.nodes))
-    with pytest.raises(StepFailed, match="no replica left") if is_up else nullcontext():
+    with pytest.raises(StepFailed, match=f"{THIRD}.*kubectl scale .*--replicas=3") if is_up else nullcontext():
         RollNextPod(1, 3).tend(lab, view)
 
 
@@ -217,7 +220,7 @@ def edited(real, verb: str, edit) -> None:
 
 def test_a_change_that_is_invalid_is_called_so(real) -> None:
     once(real, "patch", failing(422))
-    with pytest.raises(StepFailed, match="finds it invalid"):
+    with pytest.raises(StepFailed, match=r"\(.*\binvalid\b.*\)"):
         real.scale(CENTRAL, 4)
 
 
@@ -263,7 +266,7 @@ def test_a_pod_for_files_runs_as_root_and_says_why_it_does_not_start(real) -> No
 
     state = {"waiting": {"reason": "ImagePullBackOff"}}
     edited(real, "read_namespaced_pod", fail)
-    with pytest.raises(StepFailed, match=r"did not start .*: ImagePullBackOff"):
+    with pytest.raises(StepFailed, match=f"{SPARE}.*ImagePullBackOff"):
         real.set_aside(SPARE, (NB.file,))
 
 

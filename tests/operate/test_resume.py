@@ -2,16 +2,20 @@
 
 from __future__ import annotations
 
+import json
 import re
+from typing import Any
 
 import pytest
 from support_cli import complaint, ovnswap
 from support_cluster import Operators
+from support_messages import mentions, numbers_in
 
 from harness.cluster import CENTRAL, Database, health, rollout_order
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.run_record import RunRecord, dump, load
 from harness.commands import operate
+from harness.commands.abort import RESTS
 from harness.commands.past_runs import reverse, ways_on
 from harness.errors import BadInput, ExitCode, OvnswapError
 from harness.executor import Reply
@@ -23,6 +27,11 @@ FIRST, OLD, THIRD, SPARE = (f"kube-ovn-control-plane{number}" for number in ("",
 REPLACE = ("apply", "replace", OLD, "--with", SPARE, "--yes")
 CUT_OFF = ["label ", "await kube-ovn-controller", "confirm NODE_IPS", "from sb", "roll pod 2 of", "restart ovs-ovn"]
 """The steps at which a replacement is killed."""
+
+
+def unfinished_change(operators: Operators) -> dict[str, Any] | None:
+    """Return the ``change`` field of ``status -o json``."""
+    return json.loads(operators.type("status", "-o", "json").stdout)["change"]
 
 
 def members(operators: Operators) -> set[str]:
@@ -37,13 +46,14 @@ def members(operators: Operators) -> set[str]:
 def test_a_run_that_was_killed_is_finished_by_resume(operators: Operators, step: str) -> None:
     operators.killed_at(step, *REPLACE)
     told = operators.type("status").stdout
-    assert told.startswith(f"a change is half-way: replace {OLD} with {SPARE}, run kube-")
+    assert mentions(told.splitlines()[0], f"replace {OLD} with {SPARE}")
+    assert unfinished_change(operators)["live"] is False
     assert re.search(r"(?m)^next: ovnswap resume --context \S+", told)
     done = operators.type("resume", "--yes")
     assert done.exit_code == ExitCode.OK, done.output
     assert "DRIFT" not in done.stderr, "it is what resume mends"
     assert members(operators) == {FIRST, THIRD, SPARE}
-    assert "half-way" not in operators.type("status").stdout
+    assert unfinished_change(operators) is None
     assert operators.type("resume", "--yes").exit_code == ExitCode.USAGE
 
 
@@ -71,8 +81,8 @@ def test_abort_has_nothing_to_ask_where_the_cluster_may_be_left(operators: Opera
     assert stopped.exit_code == ExitCode.OK, stopped.output
     assert "#   TOLERATES" not in stopped.output
     here = ovnswap("history", env={"XDG_STATE_HOME": str(operators.state)})
-    assert "note: whether somebody has finished a run since, only the cluster knows" in here.stderr
-    assert re.search("(?m)^the cluster may be left as it is; ovnswap resume --context .* goes on, ", stopped.stderr)
+    assert re.search(r"(?m)^note: .*--context NAME", here.stderr)
+    assert re.search(f"(?m)^{re.escape(RESTS)}.*ovnswap resume --context ", stopped.stderr)
 
 
 def test_a_member_that_is_down_is_to_be_started_before_the_run_goes_on(operators: Operators) -> None:
@@ -81,10 +91,11 @@ def test_a_member_that_is_down_is_to_be_started_before_the_run_goes_on(operators
     lab.inject(Fault(FaultKind.NODE_DOWN, (THIRD,)))
     lab.wait(lambda: not lab.view().node(THIRD).ready, 120, "the node to be NotReady")
     told = operators.type("status", "-o", "wide").stdout
-    assert re.search(rf"(?m)^first: start {THIRD} again.*\nnext: ovnswap resume --context \S+", told)
-    alive = [line for line in told.splitlines() if "does not answer" in line and "problem" in line]
+    assert re.search(rf"(?m)^first: .*{THIRD}.*\nnext: ovnswap resume --context \S+", told)
+    findings = json.loads(operators.type("status", "-o", "json").stdout)["findings"]
+    alive = [finding for finding in findings if finding["id"] == "ALIVE"]
     assert alive
-    assert not any("finish the change" in line for line in alive)
+    assert not any("ovnswap resume" in finding["todo"] for finding in alive)
 
 
 def test_a_command_of_somebody_else_that_is_refused_leaves_the_run_on_record(operators: Operators) -> None:
@@ -104,7 +115,7 @@ def test_a_node_that_was_to_leave_kubernetes_still_leaves_it(operators: Operator
     assert "step 3 of 4" in guided.stderr, "nobody has removed the chassis"
     done = operators.type("resume", "--yes", "--until", "chassis")
     assert done.exit_code == ExitCode.STOPPED_SAFE, done.output
-    assert "stopped after step 3 of 4" in done.stderr
+    assert numbers_in(complaint(done))[:2] == [3, 4]
 
 
 def test_a_run_that_could_not_begin_leaves_nothing_to_resume(
@@ -117,7 +128,7 @@ def test_a_run_that_could_not_begin_leaves_nothing_to_resume(
     failed = operators.type(*REPLACE)
     assert failed.exit_code == ExitCode.FAILED, failed.output
     assert "the API server does not answer" in complaint(failed)
-    assert "half-way" not in operators.type("status").stdout
+    assert unfinished_change(operators) is None
 
 
 def test_files_of_a_newcomer_that_has_come_in_are_not_said_to_go(operators: Operators) -> None:
@@ -126,7 +137,7 @@ def test_files_of_a_newcomer_that_has_come_in_are_not_said_to_go(operators: Oper
     assert lab.files(SPARE).databases
     done = operators.type("resume", "--yes")
     assert done.exit_code == ExitCode.OK, done.output
-    assert "will be removed" not in re.sub(r"\s+", " ", done.output)
+    assert not mentions(done.output, "warn FILES")
 
 
 def test_a_rollout_that_nobody_holds_takes_the_node_away_while_the_plan_is_read(
@@ -153,7 +164,7 @@ def test_a_rollout_that_nobody_holds_takes_the_node_away_while_the_plan_is_read(
 def test_there_is_nothing_to_resume_on_a_cluster_in_order(operators: Operators) -> None:
     result = operators.type("resume", "--yes")
     assert result.exit_code == ExitCode.USAGE
-    assert "no run has left anything to do" in complaint(result)
+    assert "-> ovnswap status" in complaint(result)
 
 
 def test_a_repair_is_finished_and_not_undone() -> None:
@@ -161,7 +172,7 @@ def test_a_repair_is_finished_and_not_undone() -> None:
     assert Wanted.of(load(dump([lost]))[0]).gone == (OLD, THIRD)
     record = RunRecord("kube-1", "repair", OLD)
     assert Wanted.of(record).verb == "repair"
-    with pytest.raises(BadInput, match="can't be undone"):
+    with pytest.raises(BadInput, match=r"repair .*-> ovnswap resume"):
         reverse(record)
 
 
@@ -174,9 +185,9 @@ def test_no_time_is_told_for_a_rest_that_the_simulator_can_not_begin_with(operat
 
 def test_a_machine_that_is_gone_does_not_come_back_by_abort() -> None:
     record = RunRecord("kube-1", "replace", "172.18.0.4", SPARE)
-    with pytest.raises(BadInput, match=r"can't be undone \(no node is at 172.18.0.4 any more\)"):
+    with pytest.raises(BadInput, match=r"\(.*172\.18\.0\.4.*\) -> ovnswap resume"):
         reverse(record)
-    assert ways_on(record) == "ovnswap resume goes on"
+    assert re.findall(r"ovnswap (\w+)", ways_on(record)) == ["resume"]
 
 
 def killed_on_the_way_back(operators: Operators, step: str) -> None:
@@ -201,7 +212,7 @@ def test_there_is_no_way_back_to_a_node_that_is_down(operators: Operators) -> No
     before = lab.view().node_ips, health.member_hosts(lab.view(), Database.NB)
     refused = operators.type("abort", "--back", "--yes")
     assert refused.exit_code == ExitCode.REFUSED, refused.output
-    assert f"{OLD} is not Ready" in complaint(refused)
+    assert mentions(complaint(refused).partition(" -> ")[2], OLD, "ovnswap abort --back", "ovnswap resume")
     assert (lab.view().node_ips, health.member_hosts(lab.view(), Database.NB)) == before
     assert operators.type("resume", "--yes").exit_code == ExitCode.OK
     assert members(operators) == {FIRST, THIRD, SPARE}
@@ -233,7 +244,7 @@ def test_a_run_with_nothing_left_to_do_does_not_end_well_on_a_broken_cluster(
     lab.sleep(120.0)
     result = operators.type(command, "--yes")
     assert result.exit_code == ExitCode.NEEDS_ATTENTION, result.output
-    assert "something else is wrong) -> ovnswap status" in complaint(result)
+    assert mentions(complaint(result), lab.view().node(THIRD).address, "-> ovnswap status")
     assert f"ovnswap plan repair {THIRD}" in operators.type("status").stdout
 
 

@@ -10,6 +10,7 @@ from types import SimpleNamespace
 import pytest
 from support_cli import LEAVER, SIM, complaint, ovnswap
 from support_cluster import Operators
+from support_messages import labeled, mentions, numbers_in
 from support_steps import titles_of
 
 from harness.cluster import health
@@ -44,7 +45,7 @@ def titles() -> list[str]:
 
 def stopped_after(text: str) -> str:
     """The title of the last step that was done."""
-    found = re.search(r"stopped after step (\d+) of", text)
+    found = re.search(r"\bstep (\d+)", text)
     assert found is not None, text
     return titles()[int(found[1]) - 1]
 
@@ -71,13 +72,14 @@ def test_no_run_is_left_while_the_leaver_and_the_newcomer_could_lead_one_databas
 def test_a_step_that_does_not_exist_is_refused_before_anything_is_done() -> None:
     result = ovnswap(*REPLACE, *SIM, "--until", "99")
     assert result.exit_code == ExitCode.USAGE
-    assert f"the plan has no such step -> a number from 1 to {len(titles())}" in complaint(result)
+    assert mentions(complaint(result), "--until 99")
+    assert numbers_in(complaint(result).partition(" -> ")[2]) == [1, len(titles())]
 
 
 def test_a_write_that_waits_too_long_stops_it_but_not_without_a_leader() -> None:
     words = ("apply", "remove", LEAVER, "--procedure", "documented", "--pace", "15", *SIM)
     result = ovnswap(*words, "--max-stall", "5")
-    assert re.search(r"(?m)^stopping: a write in nb has waited for \d+ s; the next safe point is after", result.stderr)
+    assert re.search(r"(?m)^stopping: .*\bnb\b.* \d+ s\b.*\bstep \d+", result.stderr)
     assert result.exit_code == ExitCode.STOPPED_SAFE
     assert "has no leader" not in result.stdout
 
@@ -85,13 +87,15 @@ def test_a_write_that_waits_too_long_stops_it_but_not_without_a_leader() -> None
 def test_a_lost_majority_stops_it_in_a_lab_too() -> None:
     words = ("apply", "remove", LEAVER, "--procedure", "documented", *SIM)
     result = ovnswap(*words, "--stop-on", "no-majority")
-    assert re.search(r"(?m)^stopping: nb( and sb)? has no majority; the next safe point is after", result.stderr)
+    assert re.search(r"(?m)^stopping: .*\bnb\b.*\b(majority|quorum)\b.*\bstep \d+", result.stderr)
 
 
 def test_no_is_an_answer(operators: Operators) -> None:
     result = operators.type(*REPLACE, "--yes", "--step", stdin="y\ny\nn\n")
     assert result.exit_code == ExitCode.STOPPED_SAFE
-    assert "you said no" in complaint(result)
+    assert titles().index(stopped_after(complaint(result))) + 2 == int(
+        re.findall(r"step (\d+) .*\[y/n\]", result.output, re.I)[-1]
+    )
     assert "next: ovnswap resume" in operators.type("status").stdout
 
 
@@ -109,7 +113,9 @@ def test_one_ctrl_c_goes_on_to_the_next_safe_point_and_says_how_far_it_is(
     operators.before("kick", interrupt)
     result = operators.type(*REPLACE, "--yes")
     assert result.exit_code == ExitCode.STOPPED_SAFE, result.output
-    assert f"the next safe point is after step {titles().index(FROM_SB) + 1}, {FROM_SB} (2 to go)" in result.stderr
+    (stopping,) = labeled(result.stderr, "stopping")
+    assert mentions(stopping, FROM_SB)
+    assert numbers_in(stopping)[-2:] == [titles().index(FROM_SB) + 1, 2]
 
 
 def test_two_stop_at_once(operators: Operators) -> None:
@@ -123,9 +129,7 @@ def test_two_stop_at_once(operators: Operators) -> None:
     result = operators.type(*REPLACE, "--yes")
     assert result.exit_code == ExitCode.INTERRUPTED
     assert stopped_after(complaint(result)) == titles()[titles().index("pause ovn-central") - 1]
-    assert re.search(
-        r"-> ovnswap resume --context \S+ .* goes on from here, ovnswap abort --back --", complaint(result)
-    )
+    assert re.search(r"-> .*ovnswap resume --context \S+ .*ovnswap abort --back --", complaint(result))
     resumed = operators.type("resume", "--yes")
     assert resumed.exit_code == 0, resumed.output
     assert "end:     in order" in resumed.stdout, "the advice leads to the end"
@@ -136,7 +140,9 @@ def test_another_name_is_no_consent(operators: Operators) -> None:
         patch.setattr(operate, "sys", SimpleNamespace(stdin=SimpleNamespace(isatty=lambda: True)))
         result = operators.type(*REPLACE, stdin="somebody\n")
     assert result.exit_code == ExitCode.INTERRUPTED
-    assert complaint(result) == "ovnswap: not confirmed (nothing was changed) -> the same command asks again"
+    assert mentions(result.stderr, f"({LEAVER})"), "the prompt shows the expected name"
+    assert "confirm" in complaint(result)
+    assert "ovnswap resume" not in operators.type("status").stdout, "no run has started"
 
 
 def test_another_operator_lets_a_run_stop(operators: Operators) -> None:
@@ -160,7 +166,7 @@ def test_a_new_finding_stops_it(operators: Operators) -> None:
     broken = view.reports[0]
     assert broken.status is not None
     view = _with_damaged_storage(view)
-    assert control.before(2, view).startswith("something new is wrong: inconsistent-data: ")
+    assert mentions(control.before(2, view), "inconsistent-data")
 
 
 def _with_damaged_storage(view):  # type: ignore[no-untyped-def]

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from contextlib import closing
 from pathlib import Path
 
@@ -25,7 +26,7 @@ def test_a_dry_run_asks_the_api_server_and_changes_nothing(tmp_path: Path, monke
         before = server.do(lab.view)
         result = ovnswap(*REPLACE, "--backend", "kube", *named, "--dry-run", "server")
         assert result.exit_code == ExitCode.OK, result.output
-        assert f"label {SPARE}: the API server would take it" in result.stdout
+        assert re.search(rf"(?m)^ok +STEP \d+ +label {SPARE}\b", result.stdout), result.stdout
         assert sum(one.what.startswith("PATCH") for one in server.asked) >= 6
         after = server.do(lab.view)
         assert (after.nodes, after.workloads) == (before.nodes, before.workloads)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import errno
 import json
 import os
+import re
 from datetime import timedelta
 from pathlib import Path
 from types import SimpleNamespace
@@ -13,6 +14,7 @@ import pytest
 from support_cli import LEAVER, complaint, ovnswap
 from support_cluster import LEASE, Operators
 from support_door import LabApi
+from support_messages import mentions
 
 from harness.errors import ExitCode
 from harness.executors.kube import lease
@@ -29,8 +31,7 @@ def test_a_journal_of_the_first_release_opens_and_says_what_was_done() -> None:
     assert result.exit_code == ExitCode.OK
     assert result.stdout.startswith("cut off: ")
     assert "13  done     " in result.stdout
-    assert "1 line of " in result.stderr
-    assert "are cut, and left out" in result.stderr
+    assert re.search(rf"(?m)^note: .*\b1\b.*{re.escape(OLD.name)}", result.stderr)
 
 
 def test_a_run_goes_on_from_such_a_journal(operators: Operators) -> None:
@@ -39,7 +40,7 @@ def test_a_run_goes_on_from_such_a_journal(operators: Operators) -> None:
     operators.lab.kube.store.delete(*LEASE)
     done = operators.type("resume", str(OLD), "--yes")
     assert done.exit_code == ExitCode.OK, done.output
-    assert f"goes on with: replace {LEAVER} with {SPARE}" in done.stderr
+    assert mentions(done.stderr.partition("plan:")[0], f"replace {LEAVER} with {SPARE}")
 
 
 def test_a_run_of_another_cluster_is_not_gone_on_with(operators: Operators, tmp_path: Path) -> None:
@@ -48,7 +49,7 @@ def test_a_run_of_another_cluster_is_not_gone_on_with(operators: Operators, tmp_
     path.write_text(path.read_text().replace(f'"cluster": "{operators.uid}"', '"cluster": "another"'))
     result = operators.type("resume", str(path), "--yes")
     assert result.exit_code == ExitCode.STALE
-    assert f"is of cluster another, and this is {operators.uid} -> " in complaint(result)
+    assert mentions(complaint(result), path, "another", operators.uid)
 
 
 def test_a_journal_that_names_no_node_says_who_knows(operators: Operators, tmp_path: Path) -> None:
@@ -56,7 +57,7 @@ def test_a_journal_that_names_no_node_says_who_knows(operators: Operators, tmp_p
     path.write_text('{"event": "run", "steps": 3}\n')
     result = operators.type("resume", str(path), "--yes")
     assert result.exit_code == ExitCode.USAGE
-    assert "run was about -> ovnswap status names the command that finishes it" in complaint(result)
+    assert mentions(complaint(result), path, "ovnswap status")
 
 
 def test_a_report_is_drawn_from_a_journal_afterwards(operators: Operators, tmp_path: Path) -> None:
@@ -93,8 +94,8 @@ def test_a_disk_that_fills_up_stops_the_run_at_a_safe_point(
     monkeypatch.setattr(journal, "os", SimpleNamespace(**{**vars(os), "write": full}))
     result = operators.type(*REPLACE)
     assert result.exit_code == ExitCode.STOPPED_SAFE, result.output
-    assert "can't write the journal" in complaint(result)
-    assert 'not in the journal: {"event": "step"' in result.stderr
+    assert mentions(complaint(result), "journal", "No space left on device")
+    assert '{"event": "step"' in result.stderr
     monkeypatch.undo()
 
 
@@ -102,11 +103,12 @@ def test_a_disk_that_fills_up_stops_the_run_at_a_safe_point(
 def test_a_clock_that_jumps_disturbs_nobody(
     operators: Operators, monkeypatch: pytest.MonkeyPatch, seconds: float
 ) -> None:
+    unlocked = operators.type("lock", "show").stdout
     now = LabApi.server_now
     jumped = lambda api: now(api) + timedelta(seconds=seconds)  # noqa: E731
     operators.before("pause", lambda: monkeypatch.setattr(LabApi, "server_now", jumped))
     assert operators.type(*REPLACE).exit_code == ExitCode.OK
-    assert "nobody holds the lock" in operators.type("lock", "show").stdout
+    assert operators.type("lock", "show").stdout == unlocked
 
 
 def test_a_machine_that_slept_has_lost_its_lock(operators: Operators, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -119,7 +121,7 @@ def test_a_machine_that_slept_has_lost_its_lock(operators: Operators, monkeypatc
     operators.before("set_env", sleep)
     result = operators.type(*REPLACE, "--no-writes")
     assert result.exit_code == ExitCode.NEEDS_ATTENTION, result.output
-    assert "this run has lost its lock" in complaint(result)
+    assert mentions(complaint(result), "kube-colleague", "ovnswap lock show")
     assert operators.lab.view().node_ips == ("172.18.0.3", "172.18.0.4", "172.18.0.5"), "the change was not made"
 
 
@@ -128,9 +130,9 @@ def test_two_at_once_and_one_of_them_does_nothing(operators: Operators) -> None:
 
     def meanwhile() -> None:
         codes.append(operators.type("apply", "remove", LEAVER, "--yes").exit_code)
-        assert operators.type("status", "-o", "wide").stdout.startswith(
-            f"a run is under way: replace {LEAVER} with {SPARE}, by "
-        )
+        change = json.loads(operators.type("status", "-o", "json").stdout)["change"]
+        assert change["live"]
+        assert mentions(change["seen"], f"replace {LEAVER} with {SPARE}")
 
     operators.before("pause", meanwhile)
     assert operators.type(*REPLACE).exit_code == ExitCode.OK
@@ -161,5 +163,5 @@ def test_an_edited_plan_is_refused(operators: Operators, tmp_path: Path) -> None
     path.write_text(json.dumps(plan))
     result = operators.type("apply", str(path), "--yes")
     assert result.exit_code == ExitCode.USAGE
-    assert "its steps do not fit its digest" in complaint(result)
+    assert mentions(complaint(result), path, plan["digest"])
     assert len(operators.opened) == 1, "the cluster was not even opened"

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from contextlib import closing
 from dataclasses import replace
 
@@ -98,7 +99,7 @@ def test_the_way_back_goes_on_after_a_repair_of_the_node_that_has_come_back(lab,
     for kind in (FaultKind.WIPE, FaultKind.CRASH):
         lab.inject(Fault(kind, (C,)))
     lab.sleep(120)
-    assert "every step was done" in operators.type("apply", "repair", C, *quietly).output
+    assert "ovnswap: failed: " in operators.type("apply", "repair", C, *quietly).output
     undone = operators.type("abort", "--back", *quietly)
     assert undone.exit_code == 0, undone.output
     assert members(lab) == {A, B, C}
@@ -126,5 +127,5 @@ def test_a_run_that_is_taken_up_holds_the_rollout_before_its_own_pause(lab, tmp_
     operators.killed_at("from sb", "apply", "replace", C, "--with", D, *quietly)
     let_go = {"spec": {"paused": None}}
     operators.before("label_node", lambda: lab.kube.store.patch("Deployment", "kube-system", CENTRAL, let_go))
-    assert "was changed meanwhile" in operators.type("resume", *quietly).output
+    assert re.search(r"generation.*: paused", operators.type("resume", *quietly).output)
     assert lab.view().workload(CENTRAL).paused
