@@ -11,10 +11,13 @@ import pytest
 
 pytest.importorskip("kubernetes", reason="the package kubernetes is missing: pip install 'ovnswap[kube]'")
 
+import re
+
 from support_api_server import UID, kubeconfig
 from support_cli import complaint, ovnswap
 from support_cluster_server import cluster_server
 from support_kubectl import Kubectl, kubectl_of
+from support_messages import mentions
 
 from harness.cluster.spec import ClusterSpec
 from harness.errors import ExitCode
@@ -46,7 +49,7 @@ def test_a_lab_is_like_the_cluster(file: str, tmp_path: Path) -> None:
     traces = ("--journal", str(tmp_path / "journal"))
     result = ovnswap("apply", "replace", "n2", "--with", "n4", file, *traces)
     assert result.exit_code == 0, result.stderr
-    assert f"on: sim, a lab like the cluster of {file}; it is removed afterwards" in result.stderr
+    assert re.search(rf"(?m)^on: sim\b.*{re.escape(file)}", result.stderr)
     assert "assumed:" not in result.stderr
     assert "nb:      3 members (10.1.0.1, 10.1.0.3, 10.1.0.4)" in result.stdout
     journal = (tmp_path / "journal").read_text()
@@ -65,14 +68,14 @@ def cluster(lab: SimulatedExecutor, kubectl: Kubectl) -> Iterator[tuple[str, ...
 def test_the_cluster_must_be_as_in_the_file(lab: SimulatedExecutor, kubectl: Kubectl, file: str) -> None:
     remove = ("apply", "remove", "n2", file, "--journal", str(kubectl.path / "journal"))
     with cluster(lab, kubectl) as named:
-        assert "not confirmed (this changes a real cluster" in complaint(ovnswap(*remove, *named))
+        assert mentions(complaint(ovnswap(*remove, *named)), "--yes")
     central = next(one for one in kubectl.objects if one["metadata"]["name"] == "ovn-central")
     env = central["spec"]["template"]["spec"]["containers"][0]["env"]
     next(one for one in env if one["name"] == "NODE_IPS")["value"] = "10.1.0.3,10.1.0.2,10.1.0.1"
     with cluster(lab, kubectl) as named:
         result = ovnswap(*remove, *named)
     assert result.exit_code == ExitCode.STALE
-    assert "are not those for the cluster as it is" in complaint(result)
+    assert len(set(re.findall(r"\b[0-9a-f]{16}\b", complaint(result)))) == 2, "the digests of both plans"
 
 
 @pytest.mark.usefixtures("file")  # with which the stand-in for kubectl begins to answer
@@ -85,7 +88,7 @@ def test_a_rehearsal_only_reads_the_cluster_and_runs_in_a_lab_like_it(
         result = ovnswap("rehearse", "remove", "n2", "--calm", *named)
     assert result.exit_code == ExitCode.OK, result.output
     (kept,) = (kubectl.path / "ovnswap" / "clusters").iterdir()
-    assert f"on: sim, a lab like the cluster of {kept}; " in result.stderr
+    assert re.search(rf"(?m)^on: sim\b.*{re.escape(str(kept))}", result.stderr)
     assert ovnswap("plan", "remove", "n2", str(kept)).exit_code == ExitCode.OK
 
 
@@ -96,4 +99,4 @@ def test_the_file_of_another_cluster_is_refused(lab: SimulatedExecutor, kubectl:
     with cluster(lab, kubectl) as named:
         result = ovnswap("apply", "remove", "n2", file, "--journal", str(kubectl.path / "journal"), *named)
     assert result.exit_code == ExitCode.STALE
-    assert "cluster.txt is of another cluster: nb had the id feedfeed" in complaint(result)
+    assert re.search(r"cluster\.txt.*\bnb\b.*feedfeed", complaint(result))

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 import shutil
 import subprocess
 import sys
@@ -10,6 +11,7 @@ from pathlib import Path
 
 import pytest
 from support_cli import PAGE, ROOT, complaint, ovnswap
+from support_messages import mentions
 
 from harness.errors import ExitCode
 
@@ -45,7 +47,7 @@ def test_commands_take_it_in_the_same_way() -> None:
         assert ["OVN_VERSION_COMPATIBILITY" in line for line in assumed] == [True] * (words[0] == "rehearse")
         assert "not read:" not in result.output
         is_asked = words[0] in ("status", "plan", "lint")
-        assert ("days old: run collect.sh again right before" in result.output) is is_asked
+        assert bool(re.search(r"\d+ days\b.*collect\.sh", result.output)) is is_asked
 
 
 @pytest.mark.usefixtures("here")
@@ -110,8 +112,8 @@ def test_a_file_without_the_deployment_says_how_to_read_it() -> None:
     path.write_text("\n".join([*lines[: first + 1], '{"kind":"List","items":[', *lines[last:]]) + "\n")
     told = " ".join(ovnswap("status", "cluster.txt").stdout.split())
     assert told.startswith("NOT safe to work: cluster.txt, line "), told
-    assert "no Deployment is listed, though ovn-central runs" in told
-    assert "run collect.sh again, or add what this prints: kubectl get" in told
+    assert mentions(told.partition("next:")[0], "Deployment", "ovn-central")
+    assert re.search(r"collect\.sh.*kubectl get .*deployment", told)
     assert "more: ovnswap explain partly-told" in told
     assert ovnswap("plan", "remove", LEAVER, "cluster.txt").exit_code == ExitCode.REFUSED
 

@@ -13,6 +13,7 @@ from pathlib import Path
 import pytest
 from support_cli import complaint, ovnswap
 from support_kubectl import Kubectl, kubectl_of
+from support_messages import mentions
 
 from harness.cluster.spec import ClusterSpec
 from harness.collect import redact, script
@@ -117,6 +118,6 @@ def test_the_script_redacts_what_it_reads(kubectl: Kubectl, file: str) -> None:
 
 def test_another_text_is_refused(tmp_path: Path) -> None:
     (tmp_path / "pods").write_text("NAME READY\nacme 1/1\n")
-    assert "is no file that the script of `ovnswap collect`" in complaint(
-        ovnswap("collect", "--redact", str(tmp_path / "pods"))
-    )
+    refused = ovnswap("collect", "--redact", str(tmp_path / "pods"))
+    assert refused.exit_code == 2
+    assert mentions(complaint(refused), tmp_path / "pods", "sh collect.sh")

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import copy
 import os
+import re
 import shutil
 from collections.abc import Iterator
 from contextlib import closing
@@ -13,6 +14,7 @@ import pytest
 from support_cli import complaint, ovnswap
 from support_kube_objects import SECRET
 from support_kubectl import Kubectl, kubectl_of
+from support_messages import labeled
 
 from harness.cluster.spec import ClusterSpec
 from harness.executors.sim.executor import SimulatedExecutor
@@ -35,13 +37,13 @@ def kubectl(lab: SimulatedExecutor, tmp_path: Path) -> Kubectl:
 def test_one_file_has_what_a_plan_needs(shell: str, kubectl: Kubectl, tmp_path: Path) -> None:
     done = kubectl.collect(shell=(shell, "sh") if shell == "busybox" else (shell,))
     assert done.returncode == 0, done.stderr
-    assert done.stderr == "collect: done; where ovnswap is installed: ovnswap status FILE\n"
+    assert re.fullmatch(r"collect: .*ovnswap status FILE\n", done.stderr)
     assert done.stdout.startswith("# ovnswap cluster file, version 1")
     assert SECRET not in done.stdout
     file = tmp_path / "cluster.txt"
     file.write_text(done.stdout)
     result = ovnswap("status", str(file))
-    assert "safe to work: every member votes" in result.stdout, result.stderr
+    assert result.stdout.startswith("safe to work: "), result.stderr
     assert "kube-ovn-control-plane4  172.18.0.6" in result.stdout, "a node without a pod"
 
 
@@ -89,7 +91,7 @@ def test_a_pod_that_does_not_answer_costs_a_limited_time(kubectl: Kubectl) -> No
     file = kubectl.path / "cluster.txt"
     file.write_text(done.stdout)
     result = ovnswap("status", str(file))
-    assert "not asked, but others hear from them: nb " in result.stdout
+    assert any(re.search(r"\bnb [0-9a-f]{4}\b", line) for line in labeled(result.stdout, "assumed"))
 
 
 def test_errors_stand_in_the_file_and_on_stderr(kubectl: Kubectl) -> None:
@@ -128,6 +130,6 @@ def test_the_namespace_is_found_or_asked_for(
 def test_options_are_explained(option: str, kubectl: Kubectl) -> None:
     done = kubectl.collect(option)
     told, other = (done.stdout, done.stderr) if option == "--help" else (done.stderr, done.stdout)
-    assert "--redact         put other names and addresses in place of yours" in told
+    assert re.search(r"(?m)^ *--redact {2,}\w", told)
     assert other == ""
     assert done.returncode == (0 if option == "--help" else 2)

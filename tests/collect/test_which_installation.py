@@ -13,6 +13,7 @@ from typing import Any
 import pytest
 import yaml
 from support_kubectl import Kubectl, kubectl_of
+from support_messages import mentions
 
 from harness.cluster.spec import ClusterSpec
 from harness.diagnosis import diagnose
@@ -98,7 +99,7 @@ def test_of_several_labels_only_the_charts_own_is_moved(printed: Callable[..., s
     steps = guarded.remove(view, B).steps
     assert [step.key for step in steps if isinstance(step, Unlabel)] == ["acme/db"]
     (refusal,) = guarded.add(view, D).refusals
-    assert "it lacks the label pool=infra" in refusal.seen
+    assert mentions(refusal.seen, "pool=infra")
 
 
 def test_an_alternative_that_changes_nothing_is_left_alone(printed: Callable[..., str]) -> None:
@@ -131,7 +132,7 @@ def test_one_replica_on_a_volume_is_no_recovery_that_was_cut_off(printed: Callab
 
     findings = diagnose(read_cluster([Text("a", printed(single))]).view)
     assert [check.id for check in findings if check.verdict == "refused"] == ["unsupported-mode"]
-    assert "has a single replica, with its data on a volume" in findings[0].seen
+    assert mentions(findings[0].seen, "replica", "volume")
 
 
 def test_a_hosted_control_plane_has_no_nodes_to_take_out(printed: Callable[..., str]) -> None:
@@ -142,7 +143,7 @@ def test_a_hosted_control_plane_has_no_nodes_to_take_out(printed: Callable[..., 
         env = one["spec"]["template"]["spec"]["containers"][0]["env"]
         next(e for e in env if e["name"] == "NODE_IPS").update(value=names)
 
-    with pytest.raises(Refused, match="StatefulSet in net: a hosted control plane"):
+    with pytest.raises(Refused, match=r"StatefulSet.*\bnet\b"):
         read_cluster([Text("a", printed(hosted))])
 
 

@@ -82,7 +82,7 @@ def test_a_backup_is_put_back_after_a_total_loss(tmp_path) -> None:
         lab.inject(Fault(FaultKind.NODE_UP, (A, B, C)))
         lab.wait(lambda: in_order(lab), SOON, "empty databases")
         wanted = Wanted("guarded", "restore", str(backup))
-        with pytest.raises(Refused, match="of another cluster") as refused:
+        with pytest.raises(Refused, match="mac_prefix") as refused:
             run(lab, make(wanted, lab.view(), lab.files))
         typed = shlex.split(refused.value.todo.partition(" -- ")[2].partition(";")[0])
         host = lab.machines.hosts[lab.view().leader(NB)[0]]

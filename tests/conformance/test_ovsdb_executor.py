@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 import shutil
 import signal
 import subprocess
@@ -13,6 +14,7 @@ from pathlib import Path
 
 import psutil
 import pytest
+from support_messages import addresses_in
 
 from harness.cluster import CENTRAL, DATABASES, Database, health
 from harness.cluster.addresses import raft_address
@@ -285,7 +287,8 @@ def test_followers_that_do_not_reach_each_other_are_found(make: Maker) -> None:
     apart = tuple(name for name in names(executor) if name != leads)
     assert executor.inject(Fault(FaultKind.BRIDGE, apart))
     executor.wait(lambda: health.unconnected(executor.view(), Database.NB), SOON, "the probes to fail")
-    assert "do not reach each other" in health.problems(executor.view(), Database.NB)[0]
+    hosts = {executor.view().node(name).address for name in apart}
+    assert set(addresses_in(health.problems(executor.view(), Database.NB)[0])) == hosts
     executor.inject(Fault(FaultKind.HEAL))
     in_order(executor)
 
@@ -342,7 +345,7 @@ def test_nothing_but_the_directory_of_a_run_is_ever_removed(tmp_path: Path, monk
     (tmp_path / "mine").touch()
     monkeypatch.chdir(tmp_path)
     for path in (Path(), tmp_path, Path("ovnswap-mine")):
-        with pytest.raises(ValueError, match="is no directory of a run"):
+        with pytest.raises(ValueError, match=re.escape(repr(str(path)))):
             run_directories.remove(path)
     assert (tmp_path / "mine").exists()
 

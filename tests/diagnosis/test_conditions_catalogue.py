@@ -8,6 +8,7 @@ from types import ModuleType
 
 import pytest
 from situations import BITES, LOOK_ALIKES, NB, SB, A, B, C, heard, kicked, not_asked
+from support_messages import mentions, numbers_in
 from support_views import healthy
 
 from harness.cluster.preflight import REFUSED, Check
@@ -110,16 +111,18 @@ def test_only_who_still_has_a_copy_can_bring_the_majority_back() -> None:
     for check in found:
         assert check.id == "majority-away"
         assert f"missing: {B}, {C}" in check.seen
-        assert check.todo.startswith(f"start {C} again; if it is gone for good, ")
+        advice = check.todo.partition("ovnswap plan")[0]
+        assert (mentions(advice, C), mentions(advice, B)) == (True, False)
         assert check.todo.endswith(f"ovnswap plan recover --gone {C}")
 
 
-@pytest.mark.parametrize(("term", "words"), [(9, "wait a minute"), (4213, "it has held 4206 elections that no")])
-def test_a_candidate_that_nobody_hears_has_nothing_to_wait_for(term: int, words: str) -> None:
+@pytest.mark.parametrize(("term", "elections"), [(9, []), (4213, [4206])])
+def test_a_candidate_that_nobody_hears_has_nothing_to_wait_for(term: int, elections: list[int]) -> None:
     lonely = healthy(3).tell(NB, C, role="candidate", leader="unknown", term=term)
     [check] = diagnose(lonely.view())
-    assert check.todo.startswith(words)
-    assert "see that the others reach 172.18.0.5 on port 6643, and it them" in check.todo
+    assert numbers_in(check.todo) == [*elections, 6643]
+    assert mentions(check.todo.lower(), "wait") == (not elections)
+    assert mentions(check.todo, "172.18.0.5", 6643)
 
 
 def test_ids_are_unique_and_none_is_left_out() -> None:

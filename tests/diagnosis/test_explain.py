@@ -7,6 +7,7 @@ import re
 
 import pytest
 from support_cli import complaint, ovnswap
+from support_messages import mentions
 
 from harness.commands.explain import entry_of, explanation, explanations
 from harness.diagnosis import CATALOGUE
@@ -21,8 +22,9 @@ def test_the_list_and_one_entry() -> None:
     assert listed.exit_code == 0
     assert [line.split()[0] for line in listed.stdout.splitlines()] == [entry.id for entry in ENTRIES]
     one = ovnswap("explain", "Second-Cluster")
-    assert one.stdout.startswith("second-cluster: a server has founded a cluster of its own\n")
-    assert "how to mend" in one.stdout
+    entry = next(entry for entry in ENTRIES if entry.id == "second-cluster")
+    assert one.stdout.startswith(f"second-cluster: {entry.title}\n")
+    assert mentions(one.stdout, *entry.mend.replace("`", "").split()[:3])
     found = json.loads(ovnswap("explain", "GHOST", "-o", "json").stdout)
     assert [item["id"] for item in found["items"]] == ["GHOST"]
 
@@ -30,7 +32,7 @@ def test_the_list_and_one_entry() -> None:
 def test_the_faults_are_listed() -> None:
     lines = ovnswap("explain", "faults").stdout.splitlines()
     assert [line.split()[0] for line in lines] == list(FAULTS)
-    assert "the power goes for good" in lines[list(FAULTS).index("node-loss")]
+    assert FAULTS["node-loss"].words[:20] in lines[list(FAULTS).index("node-loss")]
 
 
 def test_a_misspelt_id_is_answered_with_the_nearest() -> None:

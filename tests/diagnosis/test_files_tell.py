@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import re
 from dataclasses import replace
 
 from situations import kicked
+from support_messages import numbers_in
 from support_views import healthy, names_of
 
 from harness import executors
@@ -26,7 +28,8 @@ def test_two_of_three_lost_disks_are_a_lost_majority_though_every_server_answers
     assert all(view.report(database, name).status is not None for database in DATABASES for name in (A, B, C))
     [found] = diagnose(view)
     assert found.id == "majority-lost"
-    assert f"2 of 4 members are left ({A} and a new server on {B}), and the copies on " in found.seen
+    assert numbers_in(found.seen) == [2, 4]
+    assert re.findall(rf"{A}[\w-]*", found.seen)[:2] == [A, B], "the servers that still run"
     assert "ovnswap apply recover" in found.todo
     assert "--gone" not in found.todo, "all their nodes run, and have shown that their disks are empty"
 
@@ -54,7 +57,7 @@ def test_the_last_copy_is_left_alone_where_an_empty_disk_leads_a_new_cluster() -
     begin(lab, spec)
     view = lab.view()
     found = next(check for check in diagnose(view) if check.id == "LAST-COPY")
-    assert found.seen == f"{C} may have rows of nb and sb that the cluster of {A} lacks"
+    assert re.findall(rf"{A}[\w-]*|\b[ns]b\b", found.seen) == [C, "nb", "sb", A]
     assert f"ovnswap plan recover --copy {C}" in found.todo
     (look,) = found.commands
     text = replace(view, unknown=frozenset({Fact.STORAGE}))

@@ -9,6 +9,7 @@ from pathlib import Path
 
 import pytest
 from situations import A, B, C
+from support_messages import mentions
 from support_views import healthy
 
 from harness.cluster import Database
@@ -26,7 +27,8 @@ def test_the_machine_is_named_before_the_command() -> None:
     cluster = healthy(3)
     cluster.put_pod(cluster.pod_on(B).name, ready=False, reason="CrashLoopBackOff")
     head, command = kubectl.move_away(cluster.view(), Database.NB, B)
-    assert re.match(rf"# nb's files, in a shell on {B} itself", head)
+    assert head.startswith("# ")
+    assert mentions(head, "nb", B)
     assert '"$(ip addr show to 172.18.0.4)"' in command
     assert not {A, C}.intersection(re.findall(r"[\w-]+", head + command))
 

@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+import re
+
+from support_messages import mentions
 from support_views import healthy, names_of
 
 from harness.cluster import Database
@@ -17,7 +20,8 @@ def test_a_server_in_sb_that_is_joining_nb_is_named_with_the_way_in() -> None:
     view = healthy(3).half_removed(C).view()
     (found,) = [check for check in diagnose(view) if check.id == ID]
     assert found.verdict == "refused"
-    assert f"the server on {C} is a member of sb and not of nb" in found.seen
+    assert mentions(found.seen, C)
+    assert found.databases == ("nb",), "the database that lacks the member"
     assert found.hosts == ("172.18.0.5",)
     assert found.evidence == (
         f"sb status of {A}: Servers: has 172.18.0.5",
@@ -54,7 +58,7 @@ def test_a_plan_whose_table_has_a_database_without_majority_is_not_granted() -> 
     (found,) = lost_majority(plan.forecast(view))
     assert found.id == "Q-PLAN"
     assert found.databases == ("nb",)
-    assert "nb would have no majority at step" in found.seen
+    assert re.search(r"\bnb\b.*\bstep \d+", found.seen)
 
 
 def test_a_restart_that_was_accepted_and_a_plan_that_keeps_the_majority_are_granted() -> None:

@@ -20,7 +20,7 @@ def test_a_plan_that_is_typed_by_hand_is_told_as_half_way(verb: str) -> None:
     spec = ClusterSpec(members=4 if verb == "remove" else 3, spares=1)
     _, old, *_, new = spec.node_names()
     wanted = Wanted("guarded", verb, new if verb == "add" else old, new if verb == "replace" else "")
-    told = []
+    told, changes = [], []
     with closing(executors.create("sim", spec)) as lab:
 
         def look(now) -> None:
@@ -28,10 +28,13 @@ def test_a_plan_that_is_typed_by_hand_is_told_as_half_way(verb: str) -> None:
                 report = overview(lab.view())
                 assert not report.in_order
                 told.append(headline(report))
+                changes.append(report.change)
 
         Runner(lab, make(wanted, lab.view(), lab.files), watch=look).run()
-    for first, _, then, *commands in told:
-        assert first.startswith("a change is half-way: a plan of ovnswap holds the rollout")
-        assert then.startswith("next: ask who is at it, and change nothing meanwhile")
+    for change, (first, _, then, *commands) in zip(changes, told, strict=True):
+        assert first.endswith(change.seen)
+        assert not change.live
+        assert then.startswith("next: ")
+        assert not then.startswith("next: ovnswap"), "the operator must not be sent straight to a command"
         assert not commands
     assert sum(lines[2].endswith(f"ovnswap plan {wanted.typed}") for lines in told) > len(told) / 2

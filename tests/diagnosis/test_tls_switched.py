@@ -8,6 +8,7 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner
 from situations import NB, B, C, D, kicked, seen, with_tls
+from support_messages import mentions
 from support_views import Cluster, healthy
 
 from harness.cli import cli
@@ -107,7 +108,7 @@ def test_from_texts(tmp_path: Path) -> None:
     files[1].write_text(json.dumps(central), encoding="utf-8")
     said = CliRunner().invoke(cli, ["status", "--exit-code", *map(str, files)])
     assert said.exit_code == 3, said.output
-    assert "a new server would speak ssl, and the members of nb and sb speak tcp" in " ".join(said.output.split())
+    assert mentions(said.output, "tls-switched", "ssl", "nb and sb", "tcp")
     planned = CliRunner().invoke(cli, ["plan", "add", spare.name, "--accept-stall", *map(str, files)])
     assert planned.exit_code == 3, planned.output
     assert "tls-switched" in planned.output

@@ -18,6 +18,7 @@ from harness.evidence import KnownCluster, Text, read_cluster
 from harness.procedures.wanted import Wanted, make
 from harness.report import text
 from harness.report.overview import overview
+from harness.report.text import CONDITIONS
 
 NB, SB = (text.replace("(self) next_index=41", "(self) next_index=2") for text in (LATE_NB, LATE_SB))
 """Their leaders have written an entry since their election."""
@@ -161,7 +162,9 @@ def test_other_forms_of_what_is_understood(given: str, words: str) -> None:
 def test_safe_to_work_is_only_said_on_a_condition() -> None:
     rank, said = answer("".join([*LOOKS, FAULTS[0]]))
     first, second = said.split("\n")[:2]
-    assert (rank, first) == (2, "safe to work if the line below means nothing bad")
+    assert rank == 2
+    assert re.match(r"safe to work\b(?!:)", first), "the verdict has a condition"
+    assert CONDITIONS["not-understood"] in first
     assert FAULTS[0] in second
 
 

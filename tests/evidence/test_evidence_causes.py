@@ -6,6 +6,7 @@ import json
 import re
 
 import pytest
+from support_messages import mentions
 from support_texts import ADDRESSES, NB, POD_HEAD, POD_ROWS, POD_TABLE, PODS, SB, WORKER, deployment, pod_row, table
 
 from harness.cluster import Fact
@@ -13,6 +14,7 @@ from harness.cluster.preflight import Check
 from harness.diagnosis import diagnose
 from harness.errors import BadInput
 from harness.evidence import KnownCluster, Text, read_cluster
+from harness.evidence.gathered import PASTE
 from harness.procedures.wanted import Wanted, make
 
 NEWCOMER = "ovn-central-5c9d7-ddddd"
@@ -54,7 +56,7 @@ def test_a_pod_whose_node_is_not_in_node_ips(cause: str) -> None:
     check, *drift = found(known)
     assert {one.id for one in drift} <= {"DRIFT"}, "there is a pod more than addresses"
     assert check.id == "not-in-node-ips"
-    assert f"{WORKER[1]} is not in NODE_IPS" in check.seen
+    assert mentions(check.seen, WORKER[1], "NODE_IPS")
     assert "ovnswap plan" not in check.todo, "none is granted, as the texts name no leader"
     assert known.view.node_ips == (*ADDRESSES.values(),) or "Deployment" in cause
     assert {one.id for one in make(Wanted("guarded", "add", WORKER[0]), known.view, {}.get).refusals} <= {"LEADER"}
@@ -127,7 +129,7 @@ def test_a_text_without_anything_known_takes_nothing_away(strange: str) -> None:
     known = read(POD_TABLE, strange, NB, SB)
     assert known.view == read(POD_TABLE, NB, SB).view
     assert [(one.name, one.line) for one in known.unread] == [("file 2", 1)]
-    with pytest.raises(BadInput, match="file 1 has nothing that tells of the cluster"):
+    with pytest.raises(BadInput, match=f"file 1.*{re.escape(PASTE)}"):
         read(strange)
 
 

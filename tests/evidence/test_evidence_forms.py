@@ -146,7 +146,7 @@ def test_a_listing_of_all_namespaces() -> None:
     assert view.namespace == "net-system"
     assert view.pods == PLAIN.pods
     both = spaced + "".join(f"other         {row}" for row in rows[1:])
-    with pytest.raises(BadInput, match="in each of the namespaces net-system, other"):
+    with pytest.raises(BadInput, match="net-system, other"):
         read(**PARTS | {"pods": both})
     assert read_cluster([Text("a", both), Text("b", NB + SB)], namespace="other").view.namespace == "other"
 

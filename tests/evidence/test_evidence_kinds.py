@@ -8,6 +8,7 @@ from collections.abc import Callable
 from datetime import UTC, datetime
 
 import pytest
+from support_messages import mentions
 from support_texts import (
     ADDRESSES,
     NB,
@@ -108,10 +109,10 @@ def test_no_database_runs_where_the_deployment_has_no_replicas(listed: str) -> N
         item = deployment()
         item["spec"]["replicas"] = 0
         listed = json.dumps(item, indent=4)
-    with pytest.raises(Refused, match=r"is scaled to 0.*see which nodes still have their files.*--replicas="):
+    with pytest.raises(Refused, match=r"deployment/ovn-central.* 0\b.*ls -l .*--replicas="):
         read(listed, NODE_TABLE)
     looks = f"$ kubectl get pod -o wide\n{POD_TABLE}$ kubectl ko nb status\n{NB}"
-    with pytest.raises(Refused, match="is scaled to 0"):
+    with pytest.raises(Refused, match=r"deployment/ovn-central.* 0\b.*--replicas="):
         read(f"{looks}$ kubectl get deploy\n{ZERO}", SB)
     assert read(f"$ kubectl get deploy\n{ZERO}{looks}", SB), "it runs again"
 
@@ -123,7 +124,7 @@ def test_the_databases_of_ovn_ic_are_left_out() -> None:
     known = read(POD_TABLE, NB, SB, ic)
     assert not ids(known)
     assert [one.text for one in known.unread] == ["OVN_IC_Northbound", "OVN_IC_Southbound"]
-    with pytest.raises(BadInput, match="OVN_IC_Northbound is not a database of ovn-central"):
+    with pytest.raises(BadInput, match=r"OVN_IC_Northbound.*ovn-central.*-> .*kubectl ko nb status"):
         read(ic)
 
 
@@ -162,7 +163,7 @@ def test_agents_that_no_text_lists_have_not_been_restarted() -> None:
     """Their DaemonSet is there, and has the new addresses."""
     view = read(listed(objects()), NB, SB).view
     assert view.workload("ovs-ovn") is not None
-    assert RestartOutdated("ovs-ovn").pending(view) == "no pod of ovs-ovn is listed"
+    assert mentions(RestartOutdated("ovs-ovn").pending(view), "ovs-ovn")
 
 
 @pytest.mark.parametrize(

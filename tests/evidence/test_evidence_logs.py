@@ -2,12 +2,16 @@
 
 from __future__ import annotations
 
+import re
+
 import pytest
+from support_messages import mentions
 from support_texts import NB, POD_TABLE, SB
 
 from harness.diagnosis import CATALOGUE
 from harness.errors import BadInput
 from harness.evidence import Text, read_cluster
+from harness.evidence.gathered import PASTE
 from harness.evidence.logs import _MEANINGS
 
 AT = "2031-05-04T11:22:33.444Z"
@@ -45,7 +49,8 @@ LOGS |= {
 def test_a_log_alone_names_what_to_read_and_what_to_add(log: str, name: str) -> None:
     with pytest.raises(BadInput) as refused:
         read_cluster([Text("ovn.log", FINE + log)], partly=True)
-    assert refused.value.todo.startswith(f"ovnswap explain {name}; paste what these print: ")
+    assert refused.value.todo.startswith(f"ovnswap explain {name}")
+    assert "kubectl ko nb status" in refused.value.todo
     assert refused.value.seen.startswith("ovn.log, line ")
     assert len(refused.value.seen) < 400
 
@@ -63,15 +68,15 @@ def test_beside_a_status_a_log_is_a_hint() -> None:
 
 
 def test_an_error_alone_is_told_as_it_is() -> None:
-    with pytest.raises(BadInput, match="the server answered: ovn-appctl: cannot connect to") as refused:
+    with pytest.raises(BadInput, match="ovn-appctl: cannot connect to") as refused:
         read_cluster(
             [Text("nb.txt", 'ovn-appctl: cannot connect to "/var/run/ovn/ovnnb_db.ctl" (Refused)')], partly=True
         )
-    assert refused.value.todo.startswith("ask every server: for p in ")
+    assert re.search(r"for p in .*cluster/status", refused.value.todo)
 
 
 def test_who_only_speaks_of_such_a_line_has_no_log() -> None:
-    with pytest.raises(BadInput, match="has nothing that tells"):
+    with pytest.raises(BadInput, match=f"notes.md.*-> {re.escape(PASTE)}"):
         read_cluster([Text("notes.md", "Look for misrouted message (addressed to ...) in the log")])
 
 
@@ -81,4 +86,4 @@ def test_a_server_without_a_clustered_database_does_not_know_the_command() -> No
     answer = '"cluster/status" is not a valid command (use "list-commands" to see a list of valid commands)\n'
     with pytest.raises(BadInput) as refused:
         read_cluster([Text("sb.txt", asked + answer)], partly=True)
-    assert refused.value.why == "none of its databases is clustered"
+    assert mentions(refused.value.why, "clustered")

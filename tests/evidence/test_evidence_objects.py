@@ -6,6 +6,7 @@ import json
 
 import pytest
 import yaml
+from support_messages import mentions
 from support_texts import ADDRESSES, NB, PODS, SB, agents, deployment, listed, node_object, objects, pod_object
 
 from harness.cluster import Fact
@@ -74,9 +75,9 @@ def test_of_several_addresses_the_one_in_node_ips_counts() -> None:
 
 def test_a_damaged_json_text_is_named_by_line() -> None:
     text = listed(ALL)
-    with pytest.raises(BadInput, match=r"file 1, line \d+: the JSON text is damaged, or ends too early"):
+    with pytest.raises(BadInput, match=r"file 1, line \d+: .*\bJSON\b"):
         read(text[: len(text) // 2])
-    with pytest.raises(BadInput, match=r"file 1, line \d+: the YAML text is damaged"):
+    with pytest.raises(BadInput, match=r"file 1, line \d+: .*\bYAML\b"):
         read(yaml.safe_dump(pod_object("ctl-a")).replace("spec:", "spec: [", 1))
 
 
@@ -106,7 +107,7 @@ def test_what_would_get_into_a_command_is_checked(change, seen: str) -> None:
 def test_an_object_whose_kind_is_mistyped_is_named(form, number: int, kind: str | None) -> None:
     items = objects()
     items[number]["kind"] = kind
-    with pytest.raises(BadInput, match=r"file 1, line \d+: (the kind of this object is|this object has no kind)"):
+    with pytest.raises(BadInput, match=rf"file 1, line \d+: .*\bkind\b.*{kind or ''}"):
         read(form(items))
 
 
@@ -122,7 +123,7 @@ def test_a_deployment_of_another_mode_is_no_ground_for_a_label() -> None:
     known = read(listed(items))
     assert not known.view.knows(Fact.LABEL)
     (finding,) = [check for check in diagnose(known.view) if check.id == "unsupported-mode"]
-    assert "has a single replica" in finding.seen
+    assert mentions(finding.seen, "replica", "volume")
 
 
 def test_tables_and_objects_of_one_thing_go_together() -> None:

@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import re
 from dataclasses import replace
 
 import pytest
+from support_messages import mentions
 from support_texts import ADDRESSES, NB, NODE_TABLE, POD_TABLE, PODS, SIDS, TAIL, server, status
 
 from harness.cluster import ClusterView, Database, PeerConnection, ServerEntry
@@ -33,21 +35,23 @@ def cut_off(node: str, *reached: str) -> tuple[PeerConnection, ...]:
     return tuple(PeerConnection(sid, True, other in reached) for other, sid in others)
 
 
+def missing_inputs(check: Check) -> list[str]:
+    """Return the database or the pod filter in each command that the finding suggests."""
+    return [re.findall(r"OVN_\w+bound|grep central", command)[-1] for command in check.commands]
+
+
 def test_one_status_is_enough_for_a_look_and_not_for_a_plan() -> None:
-    with pytest.raises(BadInput, match="there is no ovn-central pod"):
+    with pytest.raises(BadInput, match=r"ovn-central pod.*-> .*kubectl .*get pod"):
         read_cluster([Text("nb.txt", LEADER)])
     told = found(look(LEADER))
     assert list(told) == ["partly-told"]
-    assert told["partly-told"].seen == "nb is in order; nothing is known of sb and the pods"
-    assert len(told["partly-told"].commands) == 2
+    assert re.findall(r"\b(?:nb|sb|pods)\b", told["partly-told"].seen) == ["nb", "sb", "pods"]
+    assert missing_inputs(told["partly-told"]) == ["OVN_Southbound", "grep central"]
 
 
 def test_pods_without_their_nodes_are_no_obstacle_to_a_look() -> None:
     narrow = "\n".join("   ".join(line.split()[:5]) for line in POD_TABLE.splitlines())
-    assert (
-        found(look(narrow, LEADER, NODE_TABLE))["partly-told"].seen
-        == "nb is in order; nothing is known of sb and the pods"
-    )
+    assert found(look(narrow, LEADER, NODE_TABLE))["partly-told"].seen == found(look(LEADER))["partly-told"].seen
     assert look(LEADER, NODE_TABLE).leader(Database.NB)[0] == "ctl-a", "the nodes' listing has the names"
 
 
@@ -56,7 +60,7 @@ def test_of_pods_alone_nobody_knows_whether_there_is_a_leader() -> None:
     assert list(found(look(POD_TABLE))) == ["partly-told"]
     checks = found(look(crashed))
     assert list(checks) == ["PODS", "partly-told"]
-    assert checks["partly-told"].seen == "nothing is known of nb and sb"
+    assert missing_inputs(checks["partly-told"]) == ["OVN_Northbound", "OVN_Southbound"]
 
 
 def test_servers_that_all_end_again_and_again_have_no_election_to_wait_for() -> None:
@@ -80,7 +84,7 @@ def test_a_candidate_may_be_cut_off_while_the_others_have_a_leader() -> None:
     alone = render(
         replace(server(Database.NB, "ctl-b"), role="candidate", leader="unknown", connections=cut_off("ctl-b"))
     )
-    assert "nobody has asked" in found(look(alone))["leader-not-asked"].seen
+    assert mentions(found(look(alone))["leader-not-asked"].seen, *ADDRESSES.values())
 
 
 def test_a_member_that_another_reaches_is_neither_missing_nor_lost() -> None:

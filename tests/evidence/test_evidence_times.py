@@ -6,6 +6,7 @@ import json
 from dataclasses import replace
 
 import pytest
+from support_messages import mentions
 from support_texts import ADDRESSES, POD_TABLE, PODS, SB, SIDS, deployment, server
 
 from harness.cluster import ClusterView, Database, MemberStatus, PeerConnection, ServerEntry, health
@@ -117,7 +118,8 @@ def test_a_server_that_has_begun_anew_is_named_as_such() -> None:
         assert found.id == "starts-anew"
         assert found.hosts == (ADDRESSES[C],)
         assert f"{A} leads nb" in found.seen
-        assert "wait a minute" in found.todo
+        assert found.todo.endswith(f"ovnswap plan repair {C}")
+        assert mentions(found.todo.lower(), "wait")
 
 
 def test_a_database_that_was_built_anew_since_is_the_one_that_counts() -> None:

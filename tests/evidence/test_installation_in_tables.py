@@ -48,7 +48,7 @@ def test_the_only_server_without_raft_may_be_meant_so() -> None:
     texts = [table(POD_HEAD, POD_ROWS[0]), *(asked.format(one.value, one.schema) + answer for one in DATABASES)]
     findings = diagnose(read_cluster([Text("a", "".join(texts))]).view)
     assert {check.id for check in findings} == {"standalone-database"}
-    assert all("as it should be with one replica" in check.why for check in findings)
+    assert all("OVN_CENTRAL_MODE=single" in check.why for check in findings)
 
 
 def test_members_that_are_called_by_their_pods_are_hosted() -> None:
@@ -56,5 +56,5 @@ def test_members_that_are_called_by_their_pods_are_hosted() -> None:
     text = table(POD_HEAD, *pods) + NB + SB
     for number, address in enumerate(ADDRESSES.values()):
         text = text.replace(f"[{address}]", f"{CENTRAL}-{number}.{CENTRAL}.net.svc")
-    with pytest.raises(Refused, match="a hosted control plane"):
+    with pytest.raises(Refused, match="StatefulSet"):
         read_cluster([Text("a", text)], partly=True)

@@ -6,6 +6,7 @@ import re
 from itertools import permutations
 
 import pytest
+from support_messages import mentions
 from support_texts import ADDRESSES, NB, NODE_TABLE, POD_TABLE, PODS, SB, SIDS
 
 from harness.errors import BadInput
@@ -43,7 +44,7 @@ def test_texts_without_anything_in_common(texts: tuple[str, ...]) -> None:
         for partly in (True, False):
             with pytest.raises(BadInput, match=r"10\.44.*two clusters|192\.168.*two clusters") as caught:
                 read(*order, partly=partly)
-            assert "share no address, id or name" in str(caught.value)
+            assert mentions(caught.value.todo, "kubectl get node -o wide", "kubectl -n kube-system get pod -o wide")
 
 
 def test_an_older_file_of_another_cluster_is_not_left_out() -> None:

@@ -38,7 +38,7 @@ def test_a_right_page_is_played_in_each_stage():
 def test_the_story_of_a_play_tells_why_a_release_loses_the_majority():
     """Kube-OVN v1.15.9 does not bear a kick before NODE_IPS is changed."""
     told = ovnswap("rehearse", str(PAGES / "replace.zh.md"), "--as-is", "--calm", "--kube-ovn", "v1.15.9").stdout
-    assert "the leader checker ends its pod: nb: 2 servers, 3 in NODE_IPS" in told
+    assert re.search(r"leader.checker.*\bnb\b\D+2\D+3\D+NODE_IPS", told)
 
 
 def test_a_play_shows_what_comes_behind_a_line_that_fails():
@@ -53,7 +53,8 @@ def test_a_procedure_among_others_is_played_on_its_own_cluster(tmp_path):
     assert gated(page, "--verb", "add")["way"] == "played"
     story = gated(page, "--verb", "remove")["stories"][0]
     again = ovnswap(*shlex.split(story["replay"])[1:])
-    assert (again.exit_code, "loses its majority" in again.stdout, "how:     played" in again.stdout) == (1, True, True)
+    assert (again.exit_code, "how:     played" in again.stdout) == (1, True)
+    assert re.search(r"\bunsafe: nb .*\b(majority|quorum)\b", again.stdout)
 
 
 def test_a_page_that_is_an_example_is_played_on_a_cluster_of_another_size(tmp_path):

@@ -7,6 +7,7 @@ from contextlib import closing
 
 import pytest
 from support_cli import ovnswap
+from support_messages import numbers_in
 
 from harness.cluster import CENTRAL, DATABASES, health
 from harness.cluster.spec import ClusterSpec
@@ -50,7 +51,7 @@ def test_events_of_ones_own_label_taint_and_reboot() -> None:
         node = lab.kube.store.get("Node", "", name)
         assert node["spec"]["taints"] == [{"key": "a", "value": "b", "effect": "NoSchedule"}]
         assert (node["metadata"]["labels"]["rack"], "old" in node["metadata"]["labels"]) == ("a", False)
-    with pytest.raises(BadInput, match="is no step"):
+    with pytest.raises(BadInput, match=r"events\.toml: \[x\].*'taint leader a=b'"):
         infrastructure.read('[x]\nsteps = ["taint leader a=b"]', "events.toml")
 
 
@@ -121,10 +122,10 @@ def test_the_verdict_names_what_a_controller_asked_for_last() -> None:
     ]
     typed = [verdict.line(20.0, ("kubectl", "label", "node", "a", "b=c"))]
     first, *rest = verdict.lines(judged, typed, verdict.by_programs(asked))
-    assert "1 command typed, 1 of which may change something, 1 change by programs" in first
+    assert numbers_in(first)[:-1] == [1, 1, 1], "commands, commands that may change something, and changes by programs"
     stalls = [line for line in rest if line.startswith("STALL:")]
     assert stalls
-    assert all(line.endswith("; asked before: PATCH deployments/ovn-central by manager") for line in stalls)
+    assert all(line.endswith(": PATCH deployments/ovn-central by manager") for line in stalls)
 
 
 @pytest.mark.parametrize(

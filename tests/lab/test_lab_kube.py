@@ -95,7 +95,7 @@ def test_somebody_elses_change_stops_the_run(lab: Lab, executor: KubernetesExecu
     patch = {"spec": {"minReadySeconds": 5}}
     where = "patch_namespaced_deployment"
     other.api.request("apps", where, CENTRAL, "kube-system", patch, field_manager="helm")
-    with pytest.raises(StepFailed, match="was changed meanwhile by helm"):
+    with pytest.raises(StepFailed, match=r"\bhelm\b.*minReadySeconds"):
         executor.scale(CENTRAL, 2)
     other.close()
 

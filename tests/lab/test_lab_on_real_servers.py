@@ -8,6 +8,7 @@ from pathlib import Path
 import pytest
 from support_cli import complaint, ovnswap
 from support_lab import Lab, needs_kubectl, opened
+from support_messages import mentions
 
 from harness.cluster import Database
 from harness.errors import BadInput
@@ -98,4 +99,4 @@ def test_faults_reach_the_processes(lab: Lab) -> None:
 def test_time_goes_as_fast_as_one_option_says() -> None:
     result = ovnswap("lab", "--backend", "ovsdb", "--speed", "5", "--time-scale", "0.2", "--", "true")
     assert result.exit_code == 2
-    assert "--speed and --time-scale say the same thing" in complaint(result)
+    assert mentions(complaint(result), "--speed", "--time-scale")

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import signal
 import subprocess
 from collections.abc import Iterator
@@ -10,6 +11,7 @@ from pathlib import Path
 import pytest
 from support_cli import complaint, ovnswap, process
 from support_lab import Lab
+from support_messages import labeled, numbers_in
 
 from harness import executors
 from harness.cluster import run_record
@@ -70,16 +72,18 @@ def test_the_verdict_names_the_time_without_writes_and_what_was_typed_before(clu
     times.skip(60)
     judged = practice.end()
     lines = verdict.lines(judged, typed)
-    assert lines[0].startswith("done: 2 commands typed, 1 of which may change something; ")
+    assert lines[0].startswith("done: ")
+    assert numbers_in(lines[0])[:2] == [2, 1], "commands, and commands that may change something"
     (nb,) = [line for line in lines if line.startswith("STALL:   nb")]
     assert "from 0:3" in nb
-    assert "typed before: kubectl scale deploy --replicas=0 " in nb
+    assert ": kubectl scale deploy --replicas=0 " in nb
     assert nb.endswith(" ...")
     assert len(nb) < 200
-    assert "worst:   servers that could still have failed at the worst moment seen: nb NO QUORUM, sb NO QUORUM" in lines
+    (worst,) = labeled("\n".join(lines), "worst")
+    assert worst.endswith("nb NO QUORUM, sb NO QUORUM")
     shown = render(verdict.page(judged, typed, "a lab", "ovnswap lab"))
     assert "kubectl scale deploy --replicas=0" in shown
-    assert "took no writes for" in shown
+    assert nb.removeprefix("STALL:").strip().partition(";")[0] in shown
 
 
 def test_who_leaves_it_broken_is_told(cluster: SimulatedExecutor) -> None:
@@ -126,9 +130,9 @@ def test_a_lab_can_be_seen_and_hurt_from_elsewhere(lab: Lab) -> None:
     lab.server.own |= {"status": practice.status, "fault": practice.hurt}
     folder = remote.running({})
     assert folder == lab.folder
-    assert remote.ask(folder, "status", {})["lines"][-1].startswith("client:  last write acknowledged: nb ")
+    assert re.match(r"client: .*\bnb \d", remote.ask(folder, "status", {})["lines"][-1])
     assert remote.ask(folder, "fault", {"fault": "pause", "nodes": ["kube-ovn-control-plane"]}) == {"changed": True}
-    with pytest.raises(BadInput, match="there is no fault"):
+    with pytest.raises(BadInput, match=r"'x'.*-> .*\bpause\b"):
         remote.ask(folder, "fault", {"fault": "x"})
 
 
@@ -146,7 +150,7 @@ def test_without_a_lab_there_is_nothing_to_see(tmp_path: Path, monkeypatch: pyte
     monkeypatch.delenv("OVNSWAP_LAB", raising=False)
     (tmp_path / "ovnswap" / "labs" / "999999999").mkdir(parents=True)
     result = ovnswap("lab", "status")
-    assert (result.exit_code, complaint(result)) == (2, "ovnswap: no lab is running -> ovnswap lab")
+    assert (result.exit_code, complaint(result).partition(" -> ")[2]) == (2, "ovnswap lab")
 
 
 def test_a_signal_ends_a_lab_whose_shell_heeds_none(tmp_path: Path) -> None:

@@ -11,6 +11,7 @@ from pathlib import Path
 import pytest
 from support_cli import complaint, ovnswap
 from support_lab import has_modules, needs_kubectl
+from support_messages import mentions
 
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput
@@ -68,10 +69,10 @@ def test_nothing_outside_changes_and_nothing_is_told(tmp_path: Path, monkeypatch
 def test_without_a_sandbox_nothing_is_run(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(sandbox, "unavailable", lambda: "bubblewrap is not installed")
     ran = tmp_path / "ran"
-    with pytest.raises(BadInput, match="there is no sandbox here"):
+    with pytest.raises(BadInput, match="bubblewrap is not installed"):
         scripts.run(script(tmp_path, f"install /dev/null {ran}"), SPEC)
     result = ovnswap("rehearse", str(script(tmp_path, f"install /dev/null {ran}")), "--as-is")
-    assert (result.exit_code, "there is no sandbox here" in complaint(result)) == (2, True)
+    assert (result.exit_code, "bubblewrap is not installed" in complaint(result)) == (2, True)
     assert not ran.exists()
 
 
@@ -178,7 +179,7 @@ def test_what_is_typed_on_a_node_reaches_the_cluster(tmp_path: Path) -> None:
 
 
 def test_a_page_without_commands_is_refused() -> None:
-    with pytest.raises(BadInput, match=r"page\.md has no commands"):
+    with pytest.raises(BadInput, match=r"page\.md.*-> .*#!/bin/bash"):
         script_of_page("# Replace a node\n\nAsk somebody.\n", "page.md", "a", ["a"])
 
 
@@ -270,13 +271,14 @@ def test_a_script_begins_on_the_broken_cluster_that_it_is_for(tmp_path: Path) ->
     assert ran.output.count("NotReady") == 2
     assert ran.leaderless == ("nb", "sb")
     assert ran.faults
-    assert not any("loses its majority" in fault for fault in ran.faults)
+    assert not ran.lost_majority
 
 
 def test_a_runbook_that_is_read_begins_there_too(tmp_path: Path) -> None:
     page = script(tmp_path, "kubectl ko nb status\nkubectl label node cp2 kube-ovn/role-\n")
     told = ovnswap("rehearse", str(page), "--calm", "--begin", "node-loss@nowhere")
-    assert "--begin node-loss@nowhere: there is no node nowhere" in complaint(told)
+    assert mentions(complaint(told), "--begin node-loss@nowhere")
+    assert mentions(complaint(told).partition(" -> ")[2], "cp2")
 
 
 @pytest.mark.parametrize(

@@ -11,6 +11,7 @@ from pathlib import Path
 
 import pytest
 from support_cli import ovnswap
+from support_messages import mentions
 
 from harness import executors
 from harness.cluster.recording import Recording
@@ -78,7 +79,8 @@ def test_verdict_and_exit_code_agree(scripts: Path, name: str, more: tuple[str, 
 
 def test_a_script_that_gives_up_by_itself_is_not_in_order() -> None:
     """With a fault it may: then it is right to stop."""
-    assert replace(ran(), code=3).faults == ("the script ends with exit code 3, though nothing went wrong",)
+    (fault,) = replace(ran(), code=3).faults
+    assert mentions(fault, "exit code 3")
     assert replace(ran(hurt=True), code=3).faults == ran().faults == ()
 
 

@@ -1,6 +1,7 @@
 """Programs as operators write them: the verdict, and the file and line that are named."""
 
 import json
+import re
 import shutil
 
 import pytest
@@ -76,7 +77,7 @@ def test_lint_runs_what_it_cannot_read_and_names_the_cause(tmp_path):
     )
     result = ovnswap("lint", str(tmp_path / "crontab"))
     assert result.exit_code == 1, result.output
-    assert "crontab:1: 2 changes; run in a sandbox (line 2: kubectl" in result.stdout
+    assert re.search(r"crontab:1: 2 changes.*sandbox.*line 2: kubectl", result.stdout)
     assert f"{tmp_path / 'anew.sh'}:3: error: WILL-FAIL" in result.stdout
 
 

@@ -81,7 +81,7 @@ def test_a_file_ends_alike(name: str) -> None:
 
 @pytest.mark.parametrize("name", UNPLAYED)
 def test_what_can_not_be_played_says_why(name: str) -> None:
-    with pytest.raises(BadInput, match=f"can't be played .*{UNPLAYED[name]}"):
+    with pytest.raises(BadInput, match=f"{UNPLAYED[name]}.*-> ovnswap gate "):
         both(RUNBOOKS / name)
 
 

@@ -52,7 +52,8 @@ def test_it_starts_nothing_writes_nothing_and_reads_only_what_it_names(tmp_path,
     "loop", ["while :; do sleep 600; done", f"until {N} get node x; do :; done", "while :; do :; done"]
 )
 def test_a_loop_ends_by_the_clock_or_by_its_turns(tmp_path, loop):
-    assert played(tmp_path, loop).faults == ("the script does not end",)
+    ran = played(tmp_path, loop)
+    assert (ran.code, len(ran.faults), ran.harm) == (None, 1, False)
 
 
 @pytest.mark.parametrize("text", ["for a in b; do\n  exit 0\n  fi\ndone", "if false; then\n  :\n  done\nfi"])

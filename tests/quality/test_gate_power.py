@@ -7,9 +7,11 @@ from types import SimpleNamespace
 
 import pytest
 from support_cli import ovnswap
+from support_messages import labeled, mentions, numbers_in
 
 from harness.gate.gate import Settings
 from harness.gate.subject import ours
+from harness.invariants.procedure import FilesAfterRemoval
 from harness.mutation import clusters, runs, scoring
 from harness.mutation.runs import EQUIVALENT, LINT, LIVES, MONITOR, RUN, MutantResult
 from harness.mutation.scoring import Score, equivalent
@@ -85,7 +87,7 @@ def test_the_score_counts_what_is_not_equivalent() -> None:
     score = Score("guarded:remove", 9, fates)
     assert score.percent == 75.0
     text = "\n".join(mutants_lines([score]))
-    assert "9 of guarded:remove, 5 of them were tried" in text
+    assert numbers_in(labeled(text, "mutants")[0]) == [9, 5]
     assert "drop lives, in 1 runs" in text
     assert mutants_data([score])["subjects"][0]["counts"] == dict.fromkeys(hows, 1)
 
@@ -104,8 +106,10 @@ def test_a_few_mutants_are_no_score() -> None:
         "gate", "guarded:remove", "--mutants", "--members", "3", "--time-budget", "0.000001s", "--jobs", "1"
     )
     assert result.exit_code == 7
-    assert "1 of them were tried" in result.stdout
-    assert "score:      inconclusive: 1 mutants are too few" in result.stdout
+    assert numbers_in(labeled(result.stdout, "mutants")[0])[1:] == [1]
+    (score,) = labeled(result.stdout, "score")
+    assert score.startswith("inconclusive")
+    assert mentions(score, 1, "--time-budget")
 
 
 @pytest.mark.parametrize(
@@ -170,7 +174,10 @@ def test_a_check_is_tried_where_somebody_else_has_done_it_all_meanwhile() -> Non
     assert (done.verdict, done.broken) == (Verdict.DONE, ())
     careless = single_run.run(replace(base, mutation=f"unchecked {clear}"))
     assert careless.verdict is Verdict.UNSAFE
-    assert any("removes the files of kube-ovn-control-plane4" in reason for reason in careless.reasons)
+    assert any(
+        reason.startswith(f"{FilesAfterRemoval.id}: ") and mentions(reason, "kube-ovn-control-plane4")
+        for reason in careless.reasons
+    )
 
 
 def test_a_mistake_is_the_same_on_another_cluster() -> None:

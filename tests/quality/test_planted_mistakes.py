@@ -72,7 +72,7 @@ def test_every_planted_mistake_is_one_of_the_plan() -> None:
 
 
 def test_a_mutation_that_is_none_is_refused() -> None:
-    with pytest.raises(BadInput, match="'hammer it' is no mutation"):
+    with pytest.raises(BadInput, match=r"'hammer it'.*-> KIND STEP"):
         single_run.run(replace(CASE, mutation="hammer it"))
 
 

@@ -76,4 +76,4 @@ def test_the_rows_of_a_second_cluster_are_counted_and_its_backup_is_named_when_a
     hurt(world, FaultKind.WIPE, B, C)
     hurt(world, FaultKind.NODE_DOWN, A)
     lab.sleep(60.0)
-    assert re.search(r"the newest of nb is \S+ovnnb_db", world.type("apply", "recover", "--gone", A, *YES).err)
+    assert re.search(r"\bnb\b[^/]*\S+ovnnb_db", world.type("apply", "recover", "--gone", A, *YES).err)

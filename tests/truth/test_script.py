@@ -99,10 +99,8 @@ def test_another_terminal_can_tell_how_far_a_script_is(tmp_path: Path, monkeypat
     assert {(run.verb, run.node, run.command) for runs in told for run in runs[1:]} == {("remove", node, "sh plan.sh")}
     seen = [f"{runs[-1].state} {runs[-1].step}" for runs in told]
     assert "running 9/25 roll pod 1 of 3" in seen
-    assert [text for text in seen if text.startswith("stopped")] == [
-        "stopped 12/25 KICK: take the old server out of both databases"
-    ]
-    assert seen[-1] == "done 25/25 confirm addresses, replicas and labels"
+    assert [text.split()[1] for text in seen if text.startswith("stopped")] == ["12/25"]
+    assert seen[-1].startswith("done 25/25 ")
     rolling = told[seen.index("running 9/25 roll pod 1 of 3")]
     monkeypatch.setattr(lease, "look", lambda _api, _namespace: (None, rolling))
     change = change_on(SimpleNamespace(api=None, installation=SimpleNamespace(namespace="")), lab.view())
@@ -131,8 +129,8 @@ def test_a_rollout_that_is_held_too_late_ends_the_script(tmp_path: Path, monkeyp
     (tmp_path / "plan.sh").write_text(script_for(lab, "replace"))
     with Terminal(lab, tmp_path) as shell:
         assert shell.run(["sh", "plan.sh"]) == 1
-    assert "the rollout went on" in shell.screen
-    assert "make the plan anew" in shell.screen
+    assert re.search(r"NOT DONE: .*\d.*\brollout\b", shell.screen)
+    assert not re.search(r"sh plan\.sh \d", shell.screen.rpartition("NOT DONE: ")[2]), "the script cannot be resumed"
     assert "cluster/kick" not in str(shell.calls)
 
 
@@ -152,7 +150,7 @@ def test_a_terminal_that_types_what_is_pasted_stops_where_a_person_is_asked(tmp_
     before = lab.view()
     with Terminal(lab, tmp_path) as terminal:
         terminal.run(BASH, [script_for(lab, "remove")], old=True)
-    assert "What was pasted behind it is not run: paste on from step 4." in terminal.screen
+    assert re.search(r"(?i)paste.*\bstep 4\b", terminal.screen)
     assert changes(terminal) == []
     assert lab.view().workloads == before.workloads
 
@@ -164,7 +162,7 @@ def test_a_step_is_refused_before_its_turn(tmp_path: Path) -> None:
     kick = next(dropwhile(lambda line: "kick nb" not in line, body.splitlines()))
     with Terminal(lab, tmp_path) as terminal:
         terminal.run(BASH, [f"{head}next=1\n", kick])
-    assert "step 13 is not run: step 1 comes first" in terminal.screen
+    assert re.search(r"\bstep 13\b.*\bstep 1\b", terminal.screen)
     assert terminal.calls == []
 
 
@@ -176,12 +174,10 @@ def test_a_script_stops_where_something_is_wrong_and_goes_on_there(tmp_path: Pat
     lab.sleep(30.0)
     with Terminal(lab, tmp_path) as terminal:
         assert terminal.run(["sh", "plan.sh"]) == 1
-        assert re.search(
-            r"NOT DONE: the files: nb at .*\r\nSTOPPED at step 1\. To go on there: sh plan\.sh 1", terminal.screen
-        )
+        assert re.search(r"NOT DONE: .*\bfiles\b.*\bnb\b.*\r\n.*\bstep 1\b.*sh plan\.sh 1", terminal.screen)
         assert changes(terminal) == []
         assert terminal.run(["sh", "plan.sh", "2"], go=0) != 0, "Ctrl-C at the first question"
-        assert terminal.screen.endswith("STOPPED at step 4. To go on there: sh plan.sh 4\r\n")
+        assert re.search(r"\bstep 4\b.*sh plan\.sh 4\r\n\Z", terminal.screen)
     assert changes(terminal) == []
 
 

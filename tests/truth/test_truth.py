@@ -7,6 +7,7 @@ The situations are the same in each run; ``make nightly`` plays ten thousand. On
 from __future__ import annotations
 
 import os
+import re
 
 import pytest
 
@@ -75,7 +76,8 @@ def test_a_leader_that_was_cut_off_a_moment_ago_is_named_though_all_servers_answ
     """Each of them, and the leader, has let three heartbeats pass."""
     found = result(8619, typed=False)
     assert found.named.count("silent server") == 4
-    assert found.why.startswith("leader-alone: the sb leader on a-rack2.dc2.example.net hears nothing from ")
+    assert found.why.startswith("leader-alone: ")
+    assert re.search(r"\bsb\b[^,]*? a-rack2\.dc2\.example\.net\b", found.why)
 
 
 def test_a_pod_that_never_gets_ready_ends_the_typing() -> None:
