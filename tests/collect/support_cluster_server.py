@@ -39,6 +39,8 @@ def cluster_server(lab: LabExecutor, objects: list[dict[str, Any]]) -> Iterator[
 
 
 def _said(lab: LabExecutor, node: str, command: list[str]) -> str:
+    if command == ["true"]:  # The preflight check that exec works.
+        return ""
     if "--version" in command:
         return f"ovsdb-server (Open vSwitch) {lab.view().versions.ovs}.0\n"
     if "get-db-storage-status" in command[2]:

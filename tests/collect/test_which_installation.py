@@ -79,7 +79,7 @@ def placed(objects: Objects, selector: dict[str, str], *terms: dict[str, str]) -
     wanted = [{"matchExpressions": [{"key": k, "operator": "In", "values": [v]} for k, v in t.items()]} for t in terms]
     spec["nodeSelector"] = {"kubernetes.io/os": "linux", **selector}
     required = {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": wanted}}
-    spec["affinity"] = {"nodeAffinity": required if terms else {}}
+    spec["affinity"] |= {"nodeAffinity": required if terms else {}}
 
 
 def labelled(objects: Objects, **labels: str) -> None:
