@@ -237,7 +237,7 @@ def test_no_command_goes_to_a_copy_for_debugging_or_to_a_pod_that_ends(real, met
         other = {**pod, "metadata": {**pod["metadata"], "name": "other", **meta}}
         found["items"].insert(0 if "deletionTimestamp" in meta else len(found["items"]), other)
 
-    real._directories._may_create = False
+    real.directories._may_create = False
     edited(real, "list_namespaced_pod", add)
     assert "Role: " in real.status_text(NB, THIRD).text
     edited(real, "list_namespaced_pod", add)
@@ -246,8 +246,9 @@ def test_no_command_goes_to_a_copy_for_debugging_or_to_a_pod_that_ends(real, met
 
 def test_where_servers_have_a_leader_only_the_last_copy_of_a_recovery_is_read(real, monkeypatch) -> None:
     read, kept = [], f"{NB.file}.last-copy-26b37dad-1"
-    monkeypatch.setattr(real._directories, "names", lambda *_: (NB.file, kept))
-    monkeypatch.setattr(real._directories, "copies", lambda _node, _pods, names: read.extend(names))
+    listing = SimpleNamespace(ok=True, printed=f"{NB.file}\n{kept}\n")
+    monkeypatch.setattr(real.directories, "_in_existing_pod", lambda *_: listing)
+    monkeypatch.setattr(real.directories, "_read_files", lambda _node, _pods, names: read.extend(names) or [])
     real.view()
     real.files(THIRD)
     assert read == [kept]
