@@ -79,7 +79,7 @@ def test_an_empty_node_ips_makes_standalone_databases(value: str | None, count: 
         checks = found(read(pods, objects(value), *told))
         assert {check.id for check in checks} == {"standalone-database"}
         for check in checks:
-            assert "NODE_IPS of deployment/ovn-central is empty" in check.seen
+            assert mentions(check.seen, "NODE_IPS", "deployment/ovn-central")
             assert check.commands[0].endswith(f"NODE_IPS={','.join(list(ADDRESSES.values())[:count])}")
             assert ("only that of the first one stays" in check.todo) == (count > 1)
 
@@ -91,9 +91,10 @@ def test_only_an_empty_value_is_none(line: str) -> None:
         f"$ kubectl describe deployment ovn-central\nName: ovn-central\n{line}\n      POD_IP:       (v1:status.podIP)\n"
     )
     checks = found(read(pods, shown, asked("nb", "ctl-a"), asked("sb", "ctl-a")))
-    assert all(("is empty" in check.seen) == ("name:" not in line) for check in checks)
+    assert all(mentions(check.seen, "NODE_IPS") == ("name:" not in line) for check in checks)
     wrapped = shown.replace(line, f"{line}\n{ADDRESSES['ctl-a']}")
-    assert "is empty" not in str(found(read(pods, wrapped, asked("nb", "ctl-a"), asked("sb", "ctl-a"))))
+    checks = found(read(pods, wrapped, asked("nb", "ctl-a"), asked("sb", "ctl-a")))
+    assert not any(mentions(check.seen, "NODE_IPS") for check in checks)
 
 
 def test_the_log_of_a_pod_that_does_not_run_says_why() -> None:

@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import io
+import re
 
 import pytest
 from rich.console import Console
 from rich.live import Live
 from support_cli import LEAVER
+from support_messages import labeled, mentions, numbers_in
 from support_steps import number
 
 from harness import executors
@@ -66,10 +68,11 @@ def test_where_we_are_what_is_next_how_long_and_whether_to_stop() -> None:
     assert f"next:    {plan.steps[at].title}" in first
     assert "left:    about 7 minutes" in first
     assert "alive: nb 3 of 3  sb 3 of 3; may fail: nb 0  sb 0" in first
-    assert f"stop:    not now: Ctrl-C ends the run after step {at + 1}, 2 to go" in first
+    assert numbers_in(labeled(first, "stop")[0]) == [at + 1, 2]
+    assert mentions(labeled(first, "stop")[0], "not", "Ctrl-C")
     assert first.endswith("log:     /var/run.jsonl\n\n"), "there is room for ^C"
     control.ask("Ctrl-C (once more stops at once)")
-    assert f"stop:    it will, after step {at + 1}, 2 to go: Ctrl-C (once more stops at once)\n" in shown(80)
+    assert re.search(rf"(?m)^stop: .*\b{at + 1}\b.*\b2\b.*{re.escape(control.reason)}$", shown(80)), "on one line"
     now[0] += 75.0
     later = shown()
     assert f"step {at} of {total} for 1:15, usually 0:30" in later

@@ -9,6 +9,7 @@ from dataclasses import replace
 import pytest
 from support_cluster import Operators
 from support_door import RECENT
+from support_messages import mentions
 
 from harness import executors
 from harness.cluster import CENTRAL, DATABASES, Database, health
@@ -17,6 +18,7 @@ from harness.cluster.run_record import RunRecord, put
 from harness.cluster.spec import ClusterSpec
 from harness.procedures.wanted import Wanted, make
 from harness.runner.runner import run
+from harness.steps import AwaitVoter, Remove
 
 A, B, C, D = (f"kube-ovn-control-plane{number}" for number in ("", 2, 3, 4))
 
@@ -64,8 +66,10 @@ def test_a_node_that_joins_with_a_pod_of_the_old_template_votes_before_the_other
     run_until(lab, planned(lab, C, D), "scale ovn-central to 3")
     set_image(lab, "v1.13.16")
     back = planned(lab, D, C)  # the restarts were foreseen with two members, and refused
-    titles = [step.title for step in back.steps]
-    assert titles.index(f"await {C}'s vote in nb and sb") < titles.index("remove 172.18.0.6 from nb")
+    vote = next(n for n, step in enumerate(back.steps) if isinstance(step, AwaitVoter) and mentions(step.title, C))
+    kick = next(n for n, step in enumerate(back.steps) if isinstance(step, Remove) and step.database.value == "nb")
+    assert mentions(back.steps[kick].title, "172.18.0.6")
+    assert vote < kick
     run(lab, back)
     assert members(lab) == {A, B, C}
 
