@@ -212,7 +212,8 @@ class KickConfirmed(Property):
     """Checked at the same actor's next change, and when the actor reports success.
 
     Repeating the same kick is allowed. So is a leadership transfer once the leader has dropped the kick, because a
-    member may be unable to start, and the kick cannot be repeated, until leadership has moved.
+    member may be unable to start, and the kick cannot be repeated, until leadership has moved. A dropped kick also
+    no longer binds the actor after a run has stopped with an error, because the next run plans from the actual members.
     """
 
     id = "P4"
@@ -221,6 +222,7 @@ class KickConfirmed(Property):
 
     def begin(self) -> None:
         self._open: dict[Database, ServerEntry] = {}
+        self._reported: set[Database] = set()
 
     def on_look(self, view: ClusterView) -> None:
         """A removal that was committed once stays so, whatever happens to the servers."""
@@ -233,6 +235,9 @@ class KickConfirmed(Property):
             return
         self.on_look(act.view)
         for database, gone in list(self._open.items()):
+            if database in self._reported and is_membership_settled(act.view, database):
+                del self._open[database]
+                continue
             if act.what == "move_leadership" and is_membership_settled(act.view, database):
                 continue
             again = server_of(act) if act.what == "kick" and act.database is database else None
@@ -246,6 +251,7 @@ class KickConfirmed(Property):
             return
         if (answer is None or answer.startswith(TAKEN_ON)) and (gone := server_of(act)) is not None:
             self._open[act.database] = gone
+            self._reported.discard(act.database)
 
     def on_ending(self, ending: Ending) -> None:
         for database, gone in self._open.items():
@@ -254,6 +260,8 @@ class KickConfirmed(Property):
                 self.broken(text, database)
         if ending.how == "done":
             self._open.clear()
+        elif ending.how == "stopped":
+            self._reported.update(self._open)
 
 
 class FilesAfterRemoval(Property):

@@ -105,6 +105,11 @@ def test_runner_does_not_move_leader_while_kick_is_uncommitted() -> None:
     assert summary.verdict is Verdict.DONE, summary.reasons
 
 
+def test_run_after_dropped_kick_may_use_another_order() -> None:
+    summary = single_run.run(replacement_with(f"14:before:disk-full@{SECOND}"))
+    assert not summary.bad, summary.reasons
+
+
 @pytest.mark.slow
 def test_wipe_of_first_member_is_attributed_to_fault_with_split_leaders() -> None:
     summary = single_run.run(replacement_with(f"12:before:wipe@{LEADER}"))
