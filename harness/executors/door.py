@@ -7,7 +7,7 @@ from collections.abc import Mapping, Sequence
 from typing import Any, Protocol
 
 from harness.cluster import Database, Report
-from harness.errors import OvnswapError
+from harness.errors import BadInput, OvnswapError
 from harness.executor import Reply
 
 Object = Mapping[str, Any]
@@ -20,11 +20,15 @@ PAUSE = 1.0
 
 
 class Failure(Exception):
-    """A request to the API server that failed. ``status`` is the HTTP code, 0 without an answer; ``sent``: the server
-    may have carried it out all the same; ``reason`` is what the server or the network said."""
+    """A failed request to the API server.
 
-    def __init__(self, status: int, reason: str, *, sent: bool) -> None:
+    ``status`` is the HTTP code, or 0 without a response. ``sent`` is true if the server may have executed the request
+    anyway. ``credential_error`` is set if the request failed because its credential could not be renewed.
+    """
+
+    def __init__(self, status: int, reason: str, *, sent: bool, credential_error: BadInput | None = None) -> None:
         super().__init__(reason)
+        self.credential_error = credential_error
         self.status = status
         self.reason = reason
         self.sent = sent

@@ -126,7 +126,7 @@ PLANTED = {
     ),
     "a recovery of nothing": Planted(
         "harness.procedures.recover:recover",
-        "if not lost and not is_founded:",
+        "if not (missing or lost or is_founded):",
         "if False:",
         rare.test_no_recovery_is_granted_while_all_members_elect_a_leader,
     ),

@@ -151,7 +151,7 @@ def test_steps_of_a_script_may_be_removed_and_not_changed() -> None:
     assert len(found[0].steps) == len(made("guarded remove")[0].steps) - 1
     for old, new in (("' back_up nb", "' back_up no"), ("cluster/kick", "cluster/leave")):
         assert old in text
-        with pytest.raises(BadInput, match=r"ovnswap plan wrote"):
+        with pytest.raises(BadInput, match=r"plan\.sh"):
             saved(text.replace(old, new).encode(), "plan.sh")
 
 

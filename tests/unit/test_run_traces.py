@@ -47,7 +47,9 @@ class _Ends(steps.Step):
     paused: bool = False
 
     def act(self, executor, view):
-        getattr(executor, "inner", executor).cluster.put_workload(CENTRAL, paused=self.paused)
+        while hasattr(executor, "inner"):
+            executor = executor.inner
+        executor.cluster.put_workload(CENTRAL, paused=self.paused)
         raise {one.__name__: one for one in (Refused, StepFailed, KeyboardInterrupt)}[self.error]("no")
 
 

@@ -182,7 +182,7 @@ def _select(files: Sequence[Path], name: str | None, source: str) -> Context:
         why = "ovnswap never uses current-context, so that it cannot change a cluster by accident"
         raise BadInput(f"no context is named{hint}", why=why, todo=choices)
     if name not in contexts:
-        raise BadInput(f"{source} has no context {name!r}", todo=choices)
+        raise BadInput(f"kubeconfig {source} has no context {name!r}", todo=choices)
     entry = contexts[name]
     cluster, user = entry.text("cluster"), entry.text("user")
     if cluster not in clusters:

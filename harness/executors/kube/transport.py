@@ -31,17 +31,6 @@ from harness.util import extras
 MAX_IDLE_CONNECTIONS = 8
 
 
-class CredentialFailure(Failure):
-    """A request that was not executed because its credential could not be renewed.
-
-    It counts as transient, so a run that has changed the cluster keeps retrying while the operator logs in again.
-    """
-
-    def __init__(self, error: BadInput) -> None:
-        super().__init__(0, f"{error.seen}: {error.why}", sent=False)
-        self.error = error
-
-
 class Transport:
     """The connections of one context, shared by all threads.
 
@@ -62,7 +51,7 @@ class Transport:
         self._certificate, self._pools = credential.certificate, self._create_pools(credential)
 
     def request(self, method: str, url: str, headers: Mapping[str, str], **options: Any) -> urllib3.BaseHTTPResponse:
-        """Send a REST request, like ``urllib3.PoolManager.request``. Also raises :class:`CredentialFailure`."""
+        """Send a REST request, like ``urllib3.PoolManager.request``. Raises ``Failure`` without a credential."""
 
         def send() -> tuple[Credential, urllib3.BaseHTTPResponse]:
             credential, pools = self._current()
@@ -193,7 +182,8 @@ def _as_failure() -> Iterator[None]:
     try:
         yield
     except BadInput as error:
-        raise CredentialFailure(error) from None
+        # Status 0 counts as transient, so a run that has changed the cluster retries while the operator logs in again.
+        raise Failure(0, f"{error.seen}: {error.why}", sent=False, credential_error=error) from None
 
 
 def _describe(status: int, body: bytes | None) -> str:
