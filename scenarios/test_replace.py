@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import pytest
 
+from harness.cluster import Database
+from harness.cluster.spec import TODAY
 from harness.procedures import guarded
 from scenarios import support
 
@@ -22,3 +24,14 @@ def test_guarded_replace_keeps_quorum_and_every_write(ovn: support.Maker, ovn_re
     assert len(outcome.end.expected) == members
     support.assert_quorum_never_lost(outcome)
     assert outcome.stall() <= executor.timing.election
+
+
+@pytest.mark.ovn(backends=["sim"])
+def test_guarded_replace_keeps_sb_updated_if_operator_pauses_between_kicks(ovn: support.Maker) -> None:
+    """The old node leads sb. After it has left nb, no ovn-northd could reach both leaders unless sb's leader moves."""
+    executor = support.cluster(ovn, 3, spares=1, versions=TODAY)
+    node = support.target(executor, "leads-both")
+    plan = guarded.replace(executor.view(), node, executor.view().nodes[-1].name)
+    outcome = support.swap(executor, plan, pace=support.CAREFUL)
+    support.assert_end(outcome)
+    assert outcome.stall(Database.SB) <= executor.timing.election

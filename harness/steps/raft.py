@@ -12,7 +12,7 @@ from harness.executor import Executor, Reply
 from harness.steps import lines
 from harness.steps.base import Goal, Problem, Removal, Step, later
 from harness.steps.foreseen import with_central
-from harness.steps.leadership import SETTLE
+from harness.steps.leadership import SETTLE, leader_hosts, request_transfer
 from harness.util.shell import clean, word
 
 
@@ -140,6 +140,10 @@ class Remove(Removal, Goal):
         entry = self.entry(view)
         if pair is None or entry is None:
             return Reply(0, "already removed")
+        if self.database is Database.NB and leader_hosts(view).get(Database.SB) == self.address:
+            # Once this server has left nb, no ovn-northd reaches both leaders. Without a transfer, sb would receive no
+            # updates until the next step, which an operator may start much later.
+            request_transfer(executor, view, Database.SB)
         try:
             reply = executor.kick(self.database, pair[0], self.full_sid(executor, view, pair[0], entry))
         except Inconclusive as unknown:
