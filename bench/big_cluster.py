@@ -21,7 +21,7 @@ from harness.cluster import Versions
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.spec import ClusterSpec
 from harness.executors.sim.executor import SimulatedExecutor
-from harness.procedures.wanted import Wanted, make
+from harness.procedures.request import Wanted, make
 from harness.runner.session import JudgedSession
 
 

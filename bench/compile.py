@@ -23,11 +23,11 @@ HOT = {
     "fake_kube": "*",
     "harness": "tape",
     "harness/cluster": "addresses client_reads health raft_events rollout_order view",
-    "harness/executors": "cluster container_runtime door fake_kubernetes",
+    "harness/executors": "backend base base_runtime fake_kubernetes",
     "harness/executors/ovsdb": "container_runtime executor machine ovn_central",
     "harness/executors/sim": "*",
     "harness/invariants": "*",
-    "harness/rehearsal": "partial_heal single_run step_contracts timeline verdict",
+    "harness/rehearsal": "faults/partial_heal single_run step_contracts timeline verdict",
     "harness/runner": "runner",
 }
 """Modules in which rehearsals spend their time, by directory. mypyc needs all classes with a common base here, or

@@ -10,9 +10,9 @@ from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).parents[1]))
 
-from harness.proof.checker import GATED, OVSDB, explore
-from harness.proof.model import SAFETY, Bounds, Property, Rules
-from harness.proof.text import rendered
+from harness.addons.model_checker.checker import GATED, OVSDB, explore
+from harness.addons.model_checker.model import SAFETY, Bounds, Property, Rules
+from harness.addons.model_checker.text import rendered
 
 COMMITS = (Property.STATE_MACHINE,)
 QUICK: tuple[tuple[Rules, Bounds, tuple[Property, ...]], ...] = (

@@ -27,19 +27,19 @@ from harness.cluster.addresses import host_of
 from harness.cluster.spec import ClusterSpec
 from harness.executor import LabExecutor
 from harness.invariants import RAFT, Grade
-from harness.procedures.wanted import Wanted
+from harness.procedures.request import Wanted
 from harness.rehearsal import single_run
 from harness.rehearsal.case import Case, PlannedFault, Position
-from harness.rehearsal.fault_catalogue import named
+from harness.rehearsal.faults.catalogue import named
 from harness.rehearsal.lab_setup import opened
+from harness.rehearsal.search.shrink import Shrunk, shrink
+from harness.rehearsal.search.single_faults import single_faults, spread, survey
 from harness.rehearsal.single_run import RehearsalRun, RunSummary
 from harness.rehearsal.statistics import broken_by
 from harness.runner import Progress
 from harness.runner.executor_wrapper import ExecutorWrapper
 from harness.runner.recorder import Recorder
 from harness.runner.session import check_files
-from harness.search.shrink import Shrunk, shrink
-from harness.search.single_faults import single_faults, spread, survey
 
 T = TypeVar("T")
 

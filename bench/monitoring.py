@@ -20,7 +20,7 @@ from harness.cluster import ClusterView
 from harness.cluster.spec import ClusterSpec
 from harness.invariants import CATALOGUE
 from harness.invariants.procedure import WorstMargin
-from harness.procedures.wanted import Wanted
+from harness.procedures.request import Wanted
 from harness.rehearsal import single_run, verdict
 from harness.rehearsal.case import Case
 from harness.runner.session import Observer

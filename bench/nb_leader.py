@@ -19,7 +19,9 @@ from harness.cluster.forecast import Forecast
 from harness.cluster.spec import CHART_V2_VERSION_COMPATIBILITY, TODAY, ClusterSpec
 from harness.errors import OvnswapError
 from harness.lab import Lab
-from harness.procedures import guarded, order_steps, orders
+from harness.procedures import guarded
+from harness.procedures.planning import order_search as orders
+from harness.procedures.planning import order_steps
 from harness.runner import Runner
 from harness.runner.executor_wrapper import ExecutorWrapper
 from harness.scenario import target

@@ -61,8 +61,8 @@ ssh $OLD rm -rf /etc/origin/ovn
 
 def run() -> str:
     """One run; what it cost, in milliseconds: this process, and the others."""
+    from harness.addons.runbooks.execution import script_run as scripts
     from harness.cluster.spec import ClusterSpec
-    from harness.lab_api import scripts
 
     ctypes.CDLL(None).prctl(SUBREAPER, 1, 0, 0, 0)
     with tempfile.TemporaryDirectory() as folder:

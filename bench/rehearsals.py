@@ -26,7 +26,7 @@ TURN = 0.5
 MEASURED = """
 import dataclasses, itertools, os, sys
 from harness.__main__ import main
-from harness.search import rehearse, worker_pool
+from harness.rehearsal.search import rehearse, worker_pool
 
 every, sample, once = sys.argv.pop(1) == "True", int(sys.argv.pop(1)), []
 tries, compared, cpu = rehearse._try, rehearse._compared, lambda: sum(os.times()[:4])

@@ -24,18 +24,18 @@ ROOT = Path(__file__).parents[1]
 sys.path.append(str(ROOT))  # last: the compiled sources, if they are in PYTHONPATH, come first
 
 from harness.cluster.spec import ClusterSpec  # noqa: E402
-from harness.procedures.wanted import Wanted  # noqa: E402
-from harness.rehearsal import single_run  # noqa: E402
+from harness.procedures.request import Wanted  # noqa: E402
+from harness.rehearsal import single_run, worker_pool  # noqa: E402
+from harness.rehearsal.campaign import Words  # noqa: E402
 from harness.rehearsal.case import Case  # noqa: E402
 from harness.rehearsal.control_run import Controls  # noqa: E402
-from harness.rehearsal.fault_catalogue import FAULTS  # noqa: E402
+from harness.rehearsal.faults.catalogue import FAULTS  # noqa: E402
+from harness.rehearsal.search import shrink  # noqa: E402
+from harness.rehearsal.search.single_faults import single_faults, spread, survey  # noqa: E402
 from harness.rehearsal.single_run import RunSummary, Verdict  # noqa: E402
 from harness.rehearsal.statistics import Failing, Tally, cells  # noqa: E402
-from harness.report.rehearsal import replay, subject  # noqa: E402
-from harness.search import shrink, worker_pool  # noqa: E402
-from harness.search.rehearse import Words  # noqa: E402
-from harness.search.single_faults import single_faults, spread, survey  # noqa: E402
-from harness.util.shell import clean  # noqa: E402
+from harness.report.rehearsal_text import replay, subject  # noqa: E402
+from harness.util.quoting import clean  # noqa: E402
 
 KEPT = ROOT / "scenarios" / "judged.json"
 VERIFIED = ROOT / "scenarios" / "README.md"

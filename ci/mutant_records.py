@@ -13,10 +13,10 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
+from harness.addons.gate.mutation.clusters import MutantCluster
+from harness.addons.gate.mutation.runs import EQUIVALENT, LINT, LIVES, MONITOR, RUN
+from harness.addons.gate.mutation.scoring import Score
 from harness.errors import BadInput
-from harness.mutation.clusters import MutantCluster
-from harness.mutation.runs import EQUIVALENT, LINT, LIVES, MONITOR, RUN
-from harness.mutation.scoring import Score
 from harness.rehearsal.case import Case, PlannedFault
 from harness.rehearsal.step_contracts import ACTS, DONE
 

@@ -16,9 +16,9 @@ sys.path.insert(0, str(ROOT))
 
 from ci import mutant_records  # noqa: E402
 from ci.mutant_records import percent, words  # noqa: E402
-from harness.gate.gate import Settings  # noqa: E402
-from harness.gate.subject import ours  # noqa: E402
-from harness.mutation import scoring  # noqa: E402
+from harness.addons.gate.engine import Settings  # noqa: E402
+from harness.addons.gate.mutation import scoring  # noqa: E402
+from harness.addons.gate.subject import ours  # noqa: E402
 
 
 def cpu() -> float:

@@ -6,7 +6,7 @@ from pathlib import Path
 from typing import Any
 
 from ci.sampling import FILE, Counts, describe
-from harness.report.ran_on import Count, merged, summary_line
+from harness.report.pytest_summary import Count, merged, summary_line
 
 
 def read(reports: Path, name: str) -> list[dict[str, Any]]:

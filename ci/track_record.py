@@ -17,8 +17,8 @@ import pytest
 ROOT = Path(__file__).parents[1]
 sys.path.insert(0, str(ROOT))
 
-from harness.report.track_record import page  # noqa: E402
-from harness.search import corpus  # noqa: E402
+from harness.addons.gate.report.track_record import page  # noqa: E402
+from harness.rehearsal import corpus  # noqa: E402
 
 DAYS = ROOT / "scenarios" / "reproduced.json"
 CORPUS = "scenarios/test_corpus.py"

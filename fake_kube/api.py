@@ -10,7 +10,8 @@ from dataclasses import dataclass
 from enum import Enum
 from typing import TypeVar
 
-from fake_kube import answers, resources, selectors, templates
+from fake_kube import api_errors as answers
+from fake_kube import resources, selectors, templates
 from fake_kube.objects import (
     HASH_LABEL,
     NEW_POD,

@@ -4,8 +4,8 @@ pkg/registry/core/pod/storage/eviction.go)."""
 from __future__ import annotations
 
 from fake_kube import selectors
-from fake_kube.answers import Refusal
 from fake_kube.api import Api
+from fake_kube.api_errors import Refusal
 from fake_kube.objects import Object, Phase, Pod, resolve
 
 

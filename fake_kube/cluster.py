@@ -9,7 +9,8 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
-from fake_kube import answers, budgets, resources
+from fake_kube import api_errors as answers
+from fake_kube import budgets, resources
 from fake_kube.api import Api
 from fake_kube.daemonset import DaemonSetController
 from fake_kube.deployment import DeploymentController, ReplicaSetController

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from functools import partial
 
-from fake_kube import answers
+from fake_kube import api_errors as answers
 from fake_kube.api import Api, Change, Watcher
 from fake_kube.kubelet import Kubelet
 from fake_kube.objects import CONTROL_PLANE_LABEL, Node, Object, Phase, Pod, Tolerance, stamp, uid

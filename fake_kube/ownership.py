@@ -7,7 +7,7 @@ import json
 from collections.abc import Collection, Mapping
 from typing import Any
 
-from fake_kube.answers import Refusal
+from fake_kube.api_errors import Refusal
 from fake_kube.objects import Object
 from fake_kube.patches import MERGE_KEYS, strategic
 

@@ -11,7 +11,8 @@ from collections import deque
 from collections.abc import Callable
 from typing import NamedTuple, TypeAlias
 
-from fake_kube import answers, ownership, patches, resources, selectors
+from fake_kube import api_errors as answers
+from fake_kube import ownership, patches, resources, selectors
 from fake_kube.objects import Object, stamp, uid
 from fake_kube.resources import RESOURCES, Resource
 
@@ -45,8 +46,8 @@ Key = tuple[str, str, str]
 
 Check = Callable[[Object | None, Object], Object]
 """What the API server checks and fills in when a client writes an object of some kind: (the object as it was, None for
-a new one; the object as the client wants it) -> the object that is kept. Raises :class:`fake_kube.answers.Refusal`, or
-what Python raises for a field that is missing or of another type."""
+a new one; the object as the client wants it) -> the object that is kept. Raises :class:`fake_kube.api_errors.Refusal`,
+or what Python raises for a field that is missing or of another type."""
 
 
 class Change(NamedTuple):
@@ -70,7 +71,7 @@ class Store:
     """``version`` grows with each change. ``log`` has the last changes, and ``watchers`` are called with each at once.
 
     ``checks`` are by kind. Objects of other kinds are kept as they are written, and nothing acts on them. Methods raise
-    :class:`fake_kube.answers.Refusal`. ``namespace`` is "" for objects that are in none.
+    :class:`fake_kube.api_errors.Refusal`. ``namespace`` is "" for objects that are in none.
     """
 
     def __init__(self, now: Callable[[], float]) -> None:

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from fake_raft import elections, replication
+from fake_raft.hash_order import bucket_order
 from fake_raft.messages import AddServer, AddServerReply, Entry, RemoveServer, RemoveServerReply
-from fake_raft.order import bucket_order
 from fake_raft.replies import UNIXCTL, add_server_reply, finish_leaving, remove_server_reply
 from fake_raft.state import CATCHUP, CAUGHT_UP, COMMITTING, LEADER, REMOVE, STABLE, Peer, State
 

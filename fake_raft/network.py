@@ -15,9 +15,9 @@ from functools import lru_cache
 from typing import Protocol, TypeAlias
 
 from fake_raft.clock import VirtualClock
+from fake_raft.link_delays import Weather
 from fake_raft.messages import Envelope, Message
 from fake_raft.state import State
-from fake_raft.weather import Weather
 
 MS = 1000
 LINK_DELAY_US = 300
@@ -148,7 +148,7 @@ class Network:
         self._watch()
 
     def worsen(self, host: str, kind: str) -> None:
-        """Make everything that ``host`` sends and gets late, as :mod:`fake_raft.weather` says of ``kind``."""
+        """Make everything that ``host`` sends and gets late, as :mod:`fake_raft.link_delays` says of ``kind``."""
         self.weather.hosts[host] = kind
         self._trouble, self.calm = True, False
 

@@ -15,8 +15,8 @@ from fake_raft.full_disk import is_fatal
 from fake_raft.messages import Envelope, Message, Servers
 from fake_raft.network import MS, Choices, End, Network, split
 from fake_raft.profile import PreVote, Profile
+from fake_raft.reconnect import Session
 from fake_raft.server import TICK, Accepted, Down, ElectionArmed, Event, Reply, Server, Tick, Up
-from fake_raft.session import Session
 from fake_raft.state import (
     LEADER,
     Applied,

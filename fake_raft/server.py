@@ -29,9 +29,9 @@ from fake_raft.messages import (
     VoteReply,
     VoteRequest,
 )
-from fake_raft.opening import open_file
 from fake_raft.profile import Profile
 from fake_raft.replies import remove_server_reply
+from fake_raft.startup import open_file
 from fake_raft.state import LEADER, NEVER, DrawElection, Effect, EntryWait, Left, MessageWait, State, TermWait
 
 
@@ -112,7 +112,7 @@ class Server:
     __slots__ = ("state",)
 
     def __init__(self, disk: Disk, profile: Profile) -> None:
-        """Raises :class:`fake_raft.opening.StartRefused` for a file that can't be opened."""
+        """Raises :class:`fake_raft.startup.StartRefused` for a file that can't be opened."""
         self.state = open_file(disk, profile)
 
     def begin(self, now: int) -> list[Effect]:

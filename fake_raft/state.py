@@ -8,6 +8,7 @@ from __future__ import annotations
 from typing import NamedTuple, TypeAlias
 
 from fake_raft.disk import EntryRecord, Header, Record, TermRecord
+from fake_raft.hash_order import bucket_order
 from fake_raft.log import Log
 from fake_raft.messages import (
     AppendReply,
@@ -21,7 +22,6 @@ from fake_raft.messages import (
     VoteReply,
     VoteRequest,
 )
-from fake_raft.order import bucket_order
 from fake_raft.profile import Profile
 
 FOLLOWER, CANDIDATE, LEADER = "follower", "candidate", "leader"

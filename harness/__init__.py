@@ -10,21 +10,21 @@ from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
     from harness import procedures
+    from harness.addons.pasted.reader import Text, read_cluster
     from harness.cluster import ClusterView
     from harness.cluster.client_history import History
     from harness.cluster.faults import Fault, FaultKind
     from harness.cluster.spec import ClusterSpec
     from harness.errors import BadInput, Inconclusive, NothingToDo, Refused, StepFailed
-    from harness.evidence import Text, read_cluster
     from harness.executor import Executor
     from harness.executors import create as create_cluster
     from harness.executors.kube import connect as connect_cluster
     from harness.invariants import Monitor
     from harness.procedures.plan import Plan
     from harness.procedures.plan_file import plan_from_text
-    from harness.procedures.ways_out import diagnose
+    from harness.procedures.remedies import diagnose
+    from harness.rehearsal.campaign import Rehearsal, rehearse
     from harness.runner import run
-    from harness.search.rehearse import Rehearsal, rehearse
     from harness.tape import Tape
 
 __version__ = "0.1.0"
@@ -69,16 +69,16 @@ _HOMES = {
     "NothingToDo": "harness.errors",
     "Plan": "harness.procedures.plan",
     "Refused": "harness.errors",
-    "Rehearsal": "harness.search.rehearse",
+    "Rehearsal": "harness.rehearsal.campaign",
     "StepFailed": "harness.errors",
     "Tape": "harness.tape",
-    "Text": "harness.evidence",
+    "Text": "harness.addons.pasted.reader",
     "connect_cluster": "harness.executors.kube:connect",
     "create_cluster": "harness.executors:create",
-    "diagnose": "harness.procedures.ways_out",
+    "diagnose": "harness.procedures.remedies",
     "plan_from_text": "harness.procedures.plan_file",
-    "read_cluster": "harness.evidence",
-    "rehearse": "harness.search.rehearse",
+    "read_cluster": "harness.addons.pasted.reader",
+    "rehearse": "harness.rehearsal.campaign",
     "run": "harness.runner",
 }
 """The module of each name, and its name there if that is another one. ``procedures`` is a package."""

@@ -17,7 +17,7 @@ def main() -> NoReturn:
 
     with held():
         compiled.use_for(sys.argv[1:])
-        from harness.cli import main
+        from harness.cli.app import main
 
     main()
 

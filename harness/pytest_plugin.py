@@ -22,7 +22,7 @@ import pytest
 
 from harness.lab import Lab
 from harness.report import scenario_runs
-from harness.report.ran_on import BACKENDS, Count, summary_line
+from harness.report.pytest_summary import BACKENDS, Count, summary_line
 from harness.report.scenario_summary import format_summary
 from harness.util.hypothesis_settings import adapt_to_clusters
 

@@ -13,9 +13,9 @@ from hypothesis import strategies as st
 from harness.cluster import Versions
 from harness.cluster.faults import Fault, FaultKind, FaultPlan, TimedFault
 from harness.cluster.spec import EXAMPLE_VERSIONS, ClusterSpec
-from harness.procedures.wanted import Wanted
+from harness.procedures.request import Wanted
 from harness.rehearsal.case import Case, PlannedFault, Position
-from harness.rehearsal.fault_catalogue import FAULTS, NamedFault
+from harness.rehearsal.faults.catalogue import FAULTS, NamedFault
 from harness.tape import Tape
 
 RELEASES = (

@@ -12,7 +12,7 @@ from hypothesis import event, given
 from harness import strategies
 from harness.rehearsal import single_run
 from harness.rehearsal.case import Case
-from harness.rehearsal.fault_catalogue import FAULTS
+from harness.rehearsal.faults.catalogue import FAULTS
 from harness.rehearsal.single_run import Verdict
 
 pytestmark = pytest.mark.ovn(backends=["sim"])

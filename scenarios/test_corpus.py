@@ -12,12 +12,11 @@ from pathlib import Path
 
 import pytest
 
+from harness.addons.gate.report.track_record import COMMAND, page
+from harness.addons.model_checker.checker import GATED, OVSDB, Violation, explore
+from harness.addons.model_checker.model import Bounds, Property
 from harness.errors import BadInput
-from harness.proof.checker import GATED, OVSDB, Violation, explore
-from harness.proof.model import Bounds, Property
-from harness.rehearsal import single_run
-from harness.report.track_record import COMMAND, page
-from harness.search import corpus
+from harness.rehearsal import corpus, single_run
 
 HERE = Path(__file__).parent
 ENTRIES = corpus.load(HERE / "corpus")

@@ -13,9 +13,9 @@ from harness.executor import LabExecutor
 from harness.invariants import EndState, OneClusterId, violations
 from harness.procedures import documented, guarded
 from harness.procedures.plan import Plan, Target
+from harness.procedures.steps import Kick, Label, Scale, SetEnv, Step
 from harness.runner import Pace, Runner
 from harness.runner.executor_wrapper import ExecutorWrapper
-from harness.steps import Kick, Label, Scale, SetEnv, Step
 from scenarios import support
 
 pytestmark = pytest.mark.further

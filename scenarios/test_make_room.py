@@ -13,8 +13,8 @@ from harness.executor import LabExecutor
 from harness.procedures import guarded
 from harness.procedures.guarded import BRAKE
 from harness.procedures.plan import Plan
+from harness.procedures.steps import MakeRoom, Remove, SetEnv, SetMinReadySeconds, Step, Unlabel
 from harness.runner import Runner, RunResult
-from harness.steps import MakeRoom, Remove, SetEnv, SetMinReadySeconds, Step, Unlabel
 from scenarios import support
 
 pytestmark = pytest.mark.further

@@ -7,7 +7,7 @@ import pytest
 from harness.cluster import DATABASES, Database
 from harness.cluster.spec import ClusterSpec
 from harness.procedures.recover import recover
-from harness.rehearsal.beginnings import begin
+from harness.rehearsal.faults.initial import begin
 from harness.runner.session import last_copies
 from scenarios import support
 

@@ -6,7 +6,7 @@ import pytest
 
 from harness.cluster.spec import ClusterSpec
 from harness.procedures.repair import repair
-from harness.rehearsal.beginnings import begin
+from harness.rehearsal.faults.initial import begin
 from scenarios import support
 
 

@@ -21,7 +21,7 @@ from harness.errors import BadInput, OvnswapError
 from harness.executor import LabExecutor, WaitTimeout
 from harness.invariants import SAFETY, EndState, OneClusterId, violations
 from harness.lab import Lab
-from harness.procedures.wanted import Wanted, make
+from harness.procedures.request import Wanted, make
 from harness.runner import Progress, Runner
 from harness.runner.session import JudgedSession, end_state
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from harness.cluster.spec import CHART_V2_VERSION_COMPATIBILITY
-from harness.procedures.wanted import Wanted, make
+from harness.procedures.request import Wanted, make
 from scenarios import support
 
 

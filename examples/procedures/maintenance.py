@@ -10,10 +10,10 @@ from __future__ import annotations
 
 import dataclasses
 
-from harness import ClusterView, Plan, steps
+from harness import ClusterView, Plan
 from harness.cluster import DATABASES
 from harness.cluster.preflight import REFUSED, Check
-from harness.procedures import guarded
+from harness.procedures import guarded, steps
 
 FREEZE_LABEL = "example.org/change-freeze"
 

@@ -23,7 +23,7 @@ from typing import Any
 
 from harness.cluster import Database
 from harness.errors import BadInput
-from harness.util.shell import word
+from harness.util.quoting import word
 
 _HEAD = re.compile(rb"OVSDB (?:JSON|CLUSTER) (\d+) ([0-9a-f]{40})\n")
 _CLUSTERED = b"OVSDB CLUSTER"

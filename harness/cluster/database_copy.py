@@ -15,7 +15,7 @@ from harness.cluster.addresses import host_of, split_list
 from harness.cluster.file_problem import FileProblem, FileState
 from harness.cluster.run_record import RunRecord
 from harness.cluster.view import CENTRAL, DATABASES, ClusterView, Database, DatabaseCopy, Node, NodeFiles
-from harness.util.shell import word
+from harness.util.quoting import word
 
 Look = Callable[[str], NodeFiles | None]
 """Returns the files on a node; None where nobody can look. ``NODE/FILE`` has that file read in any case."""

@@ -8,7 +8,8 @@ from collections.abc import Iterable, Mapping
 from datetime import datetime
 from typing import Any
 
-from harness.cluster import Node, Pod, RolloutStatus, Workload, managers, saved_fields, workload_settings
+from harness.cluster import Node, Pod, RolloutStatus, Workload, saved_fields, workload_settings
+from harness.cluster import gitops as managers
 from harness.cluster.rollout_order import BRAKE
 
 Object = Mapping[str, Any]

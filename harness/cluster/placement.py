@@ -9,7 +9,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from harness.cluster import CENTRAL, ClusterView, Fact, Node
-from harness.util.shell import word
+from harness.util.quoting import word
 
 Object = Mapping[str, Any]
 

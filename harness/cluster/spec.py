@@ -62,7 +62,7 @@ class ClusterSpec:
     with a copy of another member's if there is none of its own (``sim`` only). ``ids`` are ids that servers have there,
     ``clusters`` the ids of the databases' clusters: ``nb`` and the id.
 
-    ``begin`` is what goes wrong before anybody works on it: (fault, node), see :mod:`harness.rehearsal.beginnings`.
+    ``begin`` is what goes wrong before anybody works on it: (fault, node), see :mod:`harness.rehearsal.faults.initial`.
 
     ``namespace``, ``label`` and ``directory`` are those of the installation: where ovn-central runs, on which nodes,
     and where they keep the databases. ``chart_v2``: it was installed from Helm's chart kube-ovn-v2, whose workloads

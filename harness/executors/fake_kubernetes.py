@@ -7,7 +7,7 @@ from contextlib import AbstractContextManager, nullcontext
 from functools import partial
 from typing import Any, Generic, TypeVar
 
-from fake_kube.answers import Refusal
+from fake_kube.api_errors import Refusal
 from fake_kube.cluster import Cluster
 from fake_kube.kube_ovn import OVS, install
 from fake_kube.objects import ZERO
@@ -16,22 +16,22 @@ from fake_kube.store import Store
 from harness.cluster import CENTRAL, DATABASES, Database, DatabaseCopy, NodeFiles, health
 from harness.cluster.addresses import split_list
 from harness.cluster.client_history import Client
-from harness.cluster.deployed import Installation
 from harness.cluster.faults import Fault, FaultKind, FaultPlan
+from harness.cluster.installation import Installation
 from harness.cluster.spec import ClusterSpec
 from harness.errors import OvnswapError, StepFailed
 from harness.executor import Reply
-from harness.executors.cluster import ClusterExecutor, Look
-from harness.executors.container_runtime import BaseMachine, BaseRuntime, MachineFaults
-from harness.executors.door import FIELD_MANAGER, Failure, Object
-from harness.steps import CONTROLLER
+from harness.executors.backend import FIELD_MANAGER, Failure, Object
+from harness.executors.base import ClusterExecutor, Look
+from harness.executors.base_runtime import BaseMachine, BaseRuntime, MachineFaults
+from harness.procedures.steps import CONTROLLER
 
 R = TypeVar("R", bound=BaseRuntime[Any, Any])
 
 
 class LocalObjects:
-    """The objects of the modelled API server, without HTTP: see :class:`harness.executors.door.Objects`. ``guard`` is
-    held while ``store`` is read or changed."""
+    """The objects of the modelled API server, without HTTP: see :class:`harness.executors.backend.Objects`. ``guard``
+    is held while ``store`` is read or changed."""
 
     patience = 0.0
 

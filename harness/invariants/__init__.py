@@ -2,10 +2,10 @@
 
 from collections.abc import Iterable
 
+from harness.invariants.actions import Act, Ending
 from harness.invariants.base import EndState, Grade, Property, Violation
 from harness.invariants.liveness import LIVENESS, Converged, PhasesEnd
 from harness.invariants.monitor import Monitor
-from harness.invariants.mutations import Act, Ending
 from harness.invariants.procedure import (
     PROCEDURE,
     AddressAgreement,

@@ -16,8 +16,8 @@ from harness.cluster import ClusterView, Database, NodeFiles
 from harness.cluster.client_history import History
 
 if TYPE_CHECKING:
+    from harness.invariants.actions import Act, Ending
     from harness.invariants.ghost_state import ServerHistory
-    from harness.invariants.mutations import Act, Ending
     from harness.invariants.run_context import RunContext
 
 

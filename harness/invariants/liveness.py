@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from harness.cluster import DATABASES, ClusterView, Database, MemberStatus, health
+from harness.invariants.actions import Ending
 from harness.invariants.base import EndState, Grade, Property
-from harness.invariants.mutations import Ending
 
 RESUMES = 60.0
 """Cluster seconds from the end of faults until a client's write must have been acknowledged: a client tries again every

@@ -7,9 +7,9 @@ from typing import TypeVar
 
 from harness.cluster import ClusterView
 from harness.cluster.raft_events import RaftEvent
+from harness.invariants.actions import Act, Ending
 from harness.invariants.base import EndState, Grade, Property, Violation
 from harness.invariants.ghost_state import KINDS
-from harness.invariants.mutations import Act, Ending
 from harness.invariants.run_context import RunContext
 from harness.invariants.validity import meant
 

@@ -12,9 +12,9 @@ from harness.cluster.nb_leader import is_membership_settled
 from harness.cluster.raft_status import TAKEN_ON
 from harness.cluster.rollout_order import BRAKE
 from harness.cluster.saved_fields import original_min_ready_seconds
+from harness.invariants.actions import Act, Ending
 from harness.invariants.base import EndState, Grade, Property
 from harness.invariants.ghost_state import ServerHistory
-from harness.invariants.mutations import Act, Ending
 from harness.invariants.run_context import AFTERMATH
 
 

@@ -6,9 +6,9 @@ from collections.abc import Iterable, Mapping
 
 from harness.cluster import DATABASES, ClusterView, Database, health
 from harness.cluster.health import majority
+from harness.invariants.actions import Act, Ending
 from harness.invariants.base import EndState, Grade, Property
 from harness.invariants.ghost_state import ServerHistory
-from harness.invariants.mutations import Act, Ending
 
 
 class ElectionSafety(Property):

@@ -7,10 +7,10 @@ from __future__ import annotations
 
 from harness.cluster import DATABASES, ClusterView
 from harness.errors import BadInput
-from harness.procedures import lookup
 from harness.procedures.plan import Plan
-from harness.steps import ConfirmKicked, Kick, ShowStatus, Step
-from harness.steps.by_hand import KickSilent
+from harness.procedures.planning import lookup
+from harness.procedures.steps import ConfirmKicked, Kick, ShowStatus, Step
+from harness.procedures.steps.manual import KickSilent
 
 
 def kick(view: ClusterView, name: str) -> Plan:

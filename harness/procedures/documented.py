@@ -7,13 +7,13 @@ followed by the addition.
 
 from __future__ import annotations
 
-from harness import steps
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Node, health
 from harness.errors import BadInput, NothingToDo
-from harness.procedures import lookup
+from harness.procedures import steps
 from harness.procedures.plan import Plan
+from harness.procedures.planning import lookup
 from harness.procedures.repair import ills
-from harness.steps import Step
+from harness.procedures.steps import Step
 
 
 def remove(view: ClusterView, name: str) -> Plan:

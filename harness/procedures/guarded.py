@@ -1,6 +1,6 @@
 """Procedures that never lose the majority, with a check before and after each change.
 
-The order of their steps is found by a search (:mod:`harness.procedures.orders`), from what is there.
+The order of their steps is found by a search (:mod:`harness.procedures.planning.order_search`), from what is there.
 """
 
 from __future__ import annotations
@@ -10,35 +10,25 @@ from dataclasses import dataclass
 from dataclasses import replace as changed
 from importlib import import_module
 
-from harness import steps
-from harness.cluster import (
-    CENTRAL,
-    DATABASES,
-    ClusterView,
-    Fact,
-    Node,
-    Pod,
-    health,
-    managers,
-    nb_leader,
-    placement,
-    preflight,
-)
+from harness.cluster import CENTRAL, DATABASES, ClusterView, Fact, Node, Pod, health, nb_leader, placement, preflight
+from harness.cluster import gitops as managers
 from harness.cluster.addresses import split_list
 from harness.cluster.health import margin
 from harness.cluster.preflight import Check
 from harness.cluster.saved_fields import is_min_ready_overridden
-from harness.diagnosis import lists, plan_checks
-from harness.diagnosis.base import Files
 from harness.errors import BadInput, NothingToDo
-from harness.procedures import lookup
-from harness.procedures.order_steps import BRAKE as BRAKE  # noqa: PLC0414
-from harness.procedures.order_steps import Found, Writer, found, hold
-from harness.procedures.orders import Verb
+from harness.procedures import steps
+from harness.procedures.diagnosis import node_lists as lists
+from harness.procedures.diagnosis import plan_checks
+from harness.procedures.diagnosis.base import Files
 from harness.procedures.plan import Plan
-from harness.procedures.plan_diagnosis import NO_ORDER, judged
-from harness.steps import Step
-from harness.steps.clients import moved
+from harness.procedures.planning import lookup
+from harness.procedures.planning.order_search import Verb
+from harness.procedures.planning.order_steps import BRAKE as BRAKE  # noqa: PLC0414
+from harness.procedures.planning.order_steps import Found, Writer, found, hold
+from harness.procedures.planning.validation import NO_ORDER, judged
+from harness.procedures.steps import Step
+from harness.procedures.steps.clients import moved
 
 LOT = 50
 """Agents restart on one of this many nodes at once: in small clusters one by one, in any cluster within half an
@@ -103,7 +93,7 @@ def _judged(view: ClusterView, old: Node | None, new: Node | None, options: Opti
     if {check.id for check in plan.refusals} > {NO_ORDER}:  # the others say why
         plan = changed(plan, checks=tuple(check for check in plan.checks if check.id != NO_ORDER))
     if plan.refusals and options.advised:  # found by trying plans, so that module knows this one
-        ways = import_module("harness.procedures.ways_out").WaysOut(view, (options.looked or {}).get)
+        ways = import_module("harness.procedures.remedies").WaysOut(view, (options.looked or {}).get)
         plan = changed(plan, checks=tuple(map(ways.told, plan.checks)))
     return plan
 

@@ -12,13 +12,13 @@ from collections.abc import Callable, Iterator
 from dataclasses import fields, replace
 from typing import Any, cast
 
-from harness import steps
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, health
 from harness.cluster.addresses import host_of
 from harness.errors import BadInput
 from harness.executor import Executor, Reply
+from harness.procedures import steps
 from harness.procedures.plan import Plan
-from harness.steps import Step
+from harness.procedures.steps import Step
 
 
 class _Careless:

@@ -14,10 +14,19 @@ from harness.cluster.addresses import split_list
 from harness.cluster.forecast import Forecast
 from harness.cluster.preflight import Check
 from harness.errors import BadInput
-from harness.procedures.binding import Binding
-from harness.steps import AwaitVoter, MoveMonitor, Remove, RollNextPod, ScaleMonitor, SetEnv, Step, StopCentral
-from harness.steps.base import from_dict
-from harness.steps.clients import on_live_node
+from harness.procedures.planning.fingerprint import Binding
+from harness.procedures.steps import (
+    AwaitVoter,
+    MoveMonitor,
+    Remove,
+    RollNextPod,
+    ScaleMonitor,
+    SetEnv,
+    Step,
+    StopCentral,
+)
+from harness.procedures.steps.base import from_dict
+from harness.procedures.steps.clients import on_live_node
 
 API_VERSION = "ovnswap/v1"
 

@@ -22,7 +22,7 @@ def to_json(text: str) -> str:
         return text
     import yaml  # Imported late because it is slow to load.
 
-    from harness.evidence import yaml_loader
+    from harness.util import yaml_loader
 
     try:
         return json.dumps(yaml_loader.load(re.sub(r"\n---\s*\Z", "\n", text)))

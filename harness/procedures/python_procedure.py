@@ -21,7 +21,7 @@ from typing import TYPE_CHECKING
 from harness.cluster import ClusterView
 from harness.errors import BadInput, ExitCode, OvnswapError
 from harness.procedures.plan import PYTHON_REFERENCE, Plan, load
-from harness.steps import Step
+from harness.procedures.steps import Step
 
 if TYPE_CHECKING:
     from harness.procedures.guarded import Options
@@ -180,7 +180,9 @@ def _normalize(plan: Plan, view: ClusterView) -> Plan:
     plan = replace(plan, steps=tuple(plan.steps))
     for number, step in enumerate(plan.steps, 1):
         if not isinstance(step, Step) or not re.match(r"harness\.steps\.", type(step).__module__):
-            raise BadInput(f"step {number} is a {type(step).__name__}, not an instance of a class in harness.steps")
+            raise BadInput(
+                f"step {number} is a {type(step).__name__}, not an instance of a class in harness.procedures.steps"
+            )
     loaded = load(json.dumps(plan.as_dict()), "the result")
     for number, step in enumerate(loaded.steps, 1):
         if not (step.title and step.commands(view) is not None):

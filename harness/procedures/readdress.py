@@ -5,11 +5,12 @@ from __future__ import annotations
 from dataclasses import replace
 
 from harness.cluster import ClusterView
-from harness.diagnosis.outsiders import homeless
 from harness.errors import BadInput
-from harness.procedures import guarded, lookup
+from harness.procedures import guarded
+from harness.procedures.diagnosis.stray_servers import homeless
 from harness.procedures.guarded import Options
 from harness.procedures.plan import Plan
+from harness.procedures.planning import lookup
 
 
 def readdress(view: ClusterView, name: str, options: Options) -> Plan:

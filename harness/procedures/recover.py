@@ -9,7 +9,6 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, replace
 
-from harness import steps
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, DatabaseCopy, Fact, MemberStatus, Node, health
 from harness.cluster.addresses import host_of, is_ip, split_list
 from harness.cluster.database_copy import (
@@ -31,19 +30,20 @@ from harness.cluster.database_copy import (
 from harness.cluster.file_problem import FileState
 from harness.cluster.health import majority
 from harness.cluster.preflight import INTEGRITY_CHECK_RELEASES, OK, REFUSED, WARN, Check
-from harness.diagnosis.base import Files
-from harness.diagnosis.conditions import tls
-from harness.diagnosis.servers import ago
-from harness.diagnosis.unread_files import check_readable
 from harness.errors import BadInput, NothingToDo
-from harness.procedures import lookup
+from harness.procedures import steps
+from harness.procedures.diagnosis.base import Files
+from harness.procedures.diagnosis.conditions import tls
+from harness.procedures.diagnosis.servers import ago
+from harness.procedures.diagnosis.unread_files import check_readable
 from harness.procedures.guarded import restartable_pods, tell_clients
-from harness.procedures.no_copy import LOOKS, in_container, no_copy, not_seen
 from harness.procedures.plan import Plan
+from harness.procedures.planning import lookup
+from harness.procedures.recover_errors import LOOKS, in_container, no_copy, not_seen
 from harness.procedures.repair import is_needed, listing
-from harness.steps import Step
-from harness.steps.repair import stale_entries
-from harness.util.shell import word
+from harness.procedures.steps import Step
+from harness.procedures.steps.repair import stale_entries
+from harness.util.quoting import word
 
 Further = dict[Database, tuple[DatabaseCopy, ...]]
 """Copies that may have rows which the leader's cluster lacks."""

@@ -9,23 +9,24 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
 
-from harness import diagnosis
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Fact, Node, health, placement
 from harness.cluster.addresses import split_list
 from harness.cluster.database_copy import Look, all_copies, look_around
 from harness.cluster.health import majority
 from harness.cluster.preflight import OK, REFUSED, WARN, Check
 from harness.cluster.saved_fields import REPLICAS
-from harness.diagnosis import plan_checks
-from harness.diagnosis.base import Files
-from harness.diagnosis.conditions import outside, tls
-from harness.diagnosis.servers import pods_are_listed
-from harness.diagnosis.unread_files import check_readable
 from harness.errors import BadInput, NothingToDo
-from harness.procedures import lookup
+from harness.procedures import diagnosis
+from harness.procedures.diagnosis import plan_checks
+from harness.procedures.diagnosis.base import Files
+from harness.procedures.diagnosis.conditions import non_members as outside
+from harness.procedures.diagnosis.conditions import tls
+from harness.procedures.diagnosis.servers import pods_are_listed
+from harness.procedures.diagnosis.unread_files import check_readable
 from harness.procedures.plan import Plan
-from harness.procedures.plan_diagnosis import MENDED, lost_majority
-from harness.steps import (
+from harness.procedures.planning import lookup
+from harness.procedures.planning.validation import MENDED, lost_majority
+from harness.procedures.steps import (
     AwaitInOrder,
     AwaitReturn,
     AwaitVoter,
@@ -45,9 +46,9 @@ from harness.steps import (
     StopCentral,
     Unlabel,
 )
-from harness.steps.base import MONITOR
-from harness.steps.clients import may_run
-from harness.steps.repair import keeps_majority, others_in_order, runs_well, stale_entries
+from harness.procedures.steps.base import MONITOR
+from harness.procedures.steps.clients import may_run
+from harness.procedures.steps.repair import keeps_majority, others_in_order, runs_well, stale_entries
 
 
 @dataclass(frozen=True, slots=True)

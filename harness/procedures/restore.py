@@ -8,12 +8,12 @@ from pathlib import Path
 from harness.cluster import ClusterView, Database
 from harness.cluster.backup_file import read_backup
 from harness.cluster.preflight import Check
-from harness.diagnosis.plan_checks import raft
-from harness.diagnosis.servers import ago
 from harness.errors import BadInput
-from harness.procedures import lookup
+from harness.procedures.diagnosis.plan_checks import raft
+from harness.procedures.diagnosis.servers import ago
 from harness.procedures.plan import Plan
-from harness.steps import AwaitInOrder, Backup, CompareBackup, RestoreBackup
+from harness.procedures.planning import lookup
+from harness.procedures.steps import AwaitInOrder, Backup, CompareBackup, RestoreBackup
 
 
 def restore(view: ClusterView, file: str, database: str = "") -> Plan:

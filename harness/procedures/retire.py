@@ -10,10 +10,11 @@ from dataclasses import replace
 from harness.cluster import ClusterView
 from harness.cluster.addresses import is_ip
 from harness.errors import NothingToDo
-from harness.procedures import guarded, lookup
+from harness.procedures import guarded
 from harness.procedures.guarded import Options
 from harness.procedures.plan import Plan
-from harness.steps import DrainNode, ForgetNode, RemoveChassis, Step, StopMachine
+from harness.procedures.planning import lookup
+from harness.procedures.steps import DrainNode, ForgetNode, RemoveChassis, Step, StopMachine
 
 CONTROL_PLANE = ("node-role.kubernetes.io/control-plane", "node-role.kubernetes.io/master")
 

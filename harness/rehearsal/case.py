@@ -11,9 +11,9 @@ from enum import Enum
 
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput
-from harness.procedures.wanted import Wanted
-from harness.rehearsal import fault_catalogue
-from harness.rehearsal.fault_catalogue import ROLES
+from harness.procedures.request import Wanted
+from harness.rehearsal.faults import catalogue as fault_catalogue
+from harness.rehearsal.faults.catalogue import ROLES
 from harness.tape import Edit, Source, Tape, Turn
 
 
@@ -36,7 +36,7 @@ _HIT = re.compile(
 @dataclass(frozen=True, slots=True)
 class PlannedFault:
     """A fault at one place: the step's number in the plan (from 1), the position in it, and the node. The node is a
-    name or a role (:data:`harness.rehearsal.fault_catalogue.ROLES`), which is resolved when the fault comes; "" if the
+    name or a role (:data:`harness.rehearsal.faults.catalogue.ROLES`), which is resolved when the fault comes; "" if the
     fault is the operator's."""
 
     step: int
@@ -71,7 +71,7 @@ class Case:
     ``mutation`` puts a mistake into the procedure (:mod:`harness.procedures.mutations`). ``pace``: cluster seconds in
     which the operator reads, after each step. ``moved``: at the beginning another member than the first of NODE_IPS
     leads. ``depth``, ``edits`` and ``turns`` say more of the schedule (:class:`harness.tape.Source`). ``core``: faults
-    last, and at the end only a core that is drawn is healed (:mod:`harness.rehearsal.partial_heal`).
+    last, and at the end only a core that is drawn is healed (:mod:`harness.rehearsal.faults.partial_heal`).
     """
 
     wanted: Wanted

@@ -30,16 +30,17 @@ from harness.cluster.spec import ClusterSpec
 from harness.executor import Executor
 from harness.invariants.procedure import TOOK_IT, RolloutRestored
 from harness.procedures.plan import Plan
-from harness.procedures.wanted import Wanted, make
-from harness.rehearsal import fault_catalogue, single_run
+from harness.procedures.request import Wanted, make
+from harness.procedures.steps import AwaitInOrder, ListPods, ResumeRollout, Step
+from harness.procedures.steps.leadership import request_transfer
+from harness.rehearsal import single_run
 from harness.rehearsal.case import Case, PlannedFault, Position
-from harness.rehearsal.fault_context import OUT, FaultContext
-from harness.rehearsal.fault_injection import AT_ONCE
+from harness.rehearsal.faults import catalogue as fault_catalogue
+from harness.rehearsal.faults.context import OUT, FaultContext
+from harness.rehearsal.faults.injection import AT_ONCE
 from harness.rehearsal.lab_setup import opened
 from harness.rehearsal.single_run import RunSummary, Verdict
 from harness.rehearsal.statistics import broken_by, kind_of
-from harness.steps import AwaitInOrder, ListPods, ResumeRollout, Step
-from harness.steps.leadership import request_transfer
 
 LOOKS = Plan("control", "look", None, None, (ListPods(),), order="nothing is changed")
 SCHEDULES: tuple[tuple[int | None, bool], ...] = ((None, False), (None, True), (1, False), (1, True))

@@ -10,8 +10,8 @@ from harness.cluster import DATABASES, health
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.spec import ClusterSpec
 from harness.executor import LabExecutor, NodeCommands, WaitTimeout
-from harness.rehearsal.beginnings import begin
 from harness.rehearsal.case import Case
+from harness.rehearsal.faults.initial import begin
 from harness.tape import Tape
 
 SETTLE_TIMEOUT = 300.0

@@ -14,11 +14,11 @@ from typing import Any
 from harness.cluster import ClusterView
 from harness.cluster.addresses import host_of, is_ip
 from harness.errors import BadInput
-from harness.procedures import lookup
 from harness.procedures.plan import Plan, Target
+from harness.procedures.planning import lookup
+from harness.procedures.steps import Step, from_dict
 from harness.rehearsal.case import Case
 from harness.rehearsal.lab_setup import opened
-from harness.steps import Step, from_dict
 
 
 def sizes(plan: Plan) -> int:

@@ -20,12 +20,13 @@ from harness.errors import BadInput, Interrupted, NothingToDo
 from harness.executor import LabExecutor, WaitTimeout
 from harness.procedures import mutations
 from harness.procedures.plan import Plan, is_guarded, is_python_procedure
-from harness.procedures.wanted import Wanted, make
-from harness.rehearsal import fault_catalogue, partial_heal
+from harness.procedures.request import Wanted, make
 from harness.rehearsal.case import Case
-from harness.rehearsal.fault_catalogue import OperatorFault
-from harness.rehearsal.fault_context import FaultContext
-from harness.rehearsal.fault_injection import Comes, FaultInjector, NoEffect
+from harness.rehearsal.faults import catalogue as fault_catalogue
+from harness.rehearsal.faults import partial_heal
+from harness.rehearsal.faults.catalogue import OperatorFault
+from harness.rehearsal.faults.context import FaultContext
+from harness.rehearsal.faults.injection import Comes, FaultInjector, NoEffect
 from harness.rehearsal.lab_setup import opened
 from harness.rehearsal.timeline import Timeline
 from harness.rehearsal.verdict import BAD, CONVERGENCE_TIMEOUT, Oracle, Verdict, nodes_of

@@ -9,7 +9,7 @@ of the steps.
 from __future__ import annotations
 
 from harness.cluster import ClusterView
-from harness.steps import Step
+from harness.procedures.steps import Step
 
 ACTS, DONE = "C1", "C2"
 """The two parts of a step's contract, as reports name them."""

@@ -15,11 +15,11 @@ from harness.errors import BadInput, NothingToDo
 from harness.executor import LabExecutor, WaitTimeout
 from harness.invariants import CATALOGUE, EndState, Grade, Monitor, RunContext, Violation
 from harness.procedures.plan import Plan, is_guarded, is_python_procedure
-from harness.procedures.wanted import Wanted
-from harness.rehearsal import partial_heal
+from harness.procedures.request import Wanted
+from harness.procedures.steps import Step
 from harness.rehearsal.case import Case
+from harness.rehearsal.faults import partial_heal
 from harness.runner.session import Observer, check_files, end_state, last_copies
-from harness.steps import Step
 
 CONVERGENCE_TIMEOUT = 600.0
 """Cluster seconds without any fault after which everything must be in order."""

@@ -8,12 +8,12 @@ from itertools import groupby
 
 from harness.cluster import DATABASES, preflight
 from harness.procedures.plan import Plan, StepForecast
-from harness.report.durations import UNKNOWN, Durations, clock, spoken
-from harness.report.folding import WIDTH, folded, wrapped
+from harness.procedures.steps import Phase, Step
+from harness.rehearsal.durations import UNKNOWN, Durations, clock, spoken
 from harness.report.text import columns, told_checks
 from harness.report.wording import NO_QUORUM, lowest_line, margins, safe_points, subject
-from harness.steps import Phase, Step
-from harness.util.shell import clean
+from harness.report.wrapping import WIDTH, folded, wrapped
+from harness.util.quoting import clean
 
 HEAD = ("#", "TOLERATES", "SAFE", "TAKES", "ENDS", "STEP")
 LEGEND = (

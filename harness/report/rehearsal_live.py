@@ -10,7 +10,7 @@ from rich.text import Text
 
 from harness.rehearsal.single_run import Verdict
 from harness.rehearsal.statistics import Tally
-from harness.report.rehearsal import SPOKEN, coverage, longest
+from harness.report.rehearsal_text import SPOKEN, coverage, longest
 
 WIDTH = 40
 WAYS = 5

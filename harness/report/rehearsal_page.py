@@ -5,15 +5,15 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from harness.cluster.recording import Recording
-from harness.rehearsal.fault_catalogue import FAULTS
+from harness.procedures.steps import Step
+from harness.rehearsal.campaign import Rehearsal
+from harness.rehearsal.faults.catalogue import FAULTS
 from harness.rehearsal.single_run import Verdict
 from harness.report.page import Page, Run, Shown, Table
-from harness.report.rehearsal import LONGEST, SPOKEN, coverage, replay, subject, verdict_line
 from harness.report.rehearsal_plan import HEADS, step_rows
+from harness.report.rehearsal_text import LONGEST, SPOKEN, coverage, replay, subject, verdict_line
 from harness.report.wording import said
-from harness.search.rehearse import Rehearsal
-from harness.steps import Step
-from harness.util.shell import clean
+from harness.util.quoting import clean
 
 
 def rehearsal_page(

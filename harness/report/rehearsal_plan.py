@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterator, Sequence
 
+from harness.procedures.steps import Step
+from harness.rehearsal.campaign import Rehearsal
 from harness.report.text import columns
-from harness.search.rehearse import Rehearsal
-from harness.steps import Step
-from harness.util.shell import clean
+from harness.util.quoting import clean
 
 HEADS = ("step", "fault types tried", "title")
 

@@ -8,13 +8,13 @@ from dataclasses import replace
 
 from harness.cluster import Database, NodeFiles
 from harness.cluster.preflight import OK, REFUSED, WARN, Check
-from harness.diagnosis.conditions.access import EXEC_FAILED
+from harness.procedures.diagnosis.conditions.access import EXEC_FAILED
 from harness.procedures.plan import API_VERSION
-from harness.report import data
-from harness.report.folding import WIDTH
-from harness.report.overview import NodeRow, StatusReport
+from harness.report import json_data as data
+from harness.report.status import NodeRow, StatusReport
 from harness.report.wording import margin
-from harness.util.shell import clean
+from harness.report.wrapping import WIDTH
+from harness.util.quoting import clean
 
 Rows = tuple[tuple[str, ...], ...]
 

@@ -8,8 +8,8 @@ from collections.abc import Mapping
 from harness.cluster import DATABASES
 from harness.procedures.plan import Plan, StepForecast
 from harness.procedures.plan import safe_points as safe_points  # noqa: PLC0414
-from harness.steps import Step
-from harness.util.shell import clean
+from harness.procedures.steps import Step
+from harness.util.quoting import clean
 
 NO_QUORUM = "NO QUORUM"
 
@@ -47,7 +47,7 @@ def subject(plan: Plan) -> str:
 def short_subject(plan: Plan) -> str:
     """What the plan does to which nodes, without addresses."""
     if plan.verb in ("recover", "restore"):
-        from harness.procedures.wanted import Wanted  # only these are typed without a node
+        from harness.procedures.request import Wanted  # only these are typed without a node
 
         return Wanted.like(plan).subject
     if plan.old and plan.new:

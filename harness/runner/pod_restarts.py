@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from harness.cluster import CENTRAL, ClusterView
 from harness.cluster.nb_leader import node_ips_of
 from harness.executor import Executor, previous_log
-from harness.util.shell import clean, word
+from harness.util.quoting import clean, word
 
 LOG_LINES = 8
 """The number of log lines to show. Kube-OVN's start script prints several lines after the error while it shuts down."""

@@ -15,17 +15,17 @@ from typing import Any, Protocol
 from harness.cluster import CENTRAL, DATABASES, ClusterView, rollout_order
 from harness.cluster.addresses import is_ip
 from harness.cluster.raft_status import TAKEN_ON as TAKEN_ON  # noqa: PLC0414
-from harness.diagnosis import forbidding
 from harness.errors import Inconclusive, Interrupted, OvnswapError, Refused, StepFailed, StoppedSafe
 from harness.executor import Executor, WaitTimeout
+from harness.procedures.diagnosis import forbidding
 from harness.procedures.plan import Plan, is_guarded, is_python_procedure, unknown_to_writers
-from harness.procedures.ways_out import WaysOut
+from harness.procedures.remedies import WaysOut
+from harness.procedures.steps import Backup, PauseRollout, ResumeRollout, Step
+from harness.procedures.steps.leadership import hand_over
+from harness.procedures.steps.rollout import hold
 from harness.runner.journal import Journal
 from harness.runner.pod_restarts import RestartWatcher
 from harness.runner.start_guard import StartGuard
-from harness.steps import Backup, PauseRollout, ResumeRollout, Step
-from harness.steps.leadership import hand_over
-from harness.steps.rollout import hold
 
 CHANGES = ("remove", "add", "replace")
 """Verbs that change the members."""

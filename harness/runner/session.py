@@ -17,10 +17,10 @@ from harness.cluster.faults import PROPERTIES, FaultKind
 from harness.errors import OvnswapError, Refused, StepFailed
 from harness.executor import Capability, LabExecutor, Reply
 from harness.invariants import CATALOGUE, Act, Ending, EndState, Monitor, Property, RunContext
-from harness.invariants.mutations import CHANGES, OPERATOR
+from harness.invariants.actions import CHANGES, OPERATOR
 from harness.invariants.procedure import WorstMargin
 from harness.procedures.plan import Plan, is_guarded
-from harness.procedures.wanted import Wanted
+from harness.procedures.request import Wanted
 from harness.runner.executor_wrapper import Action, ExecutorWrapper
 from harness.runner.journal import Journal
 from harness.runner.recorder import Recorder
@@ -150,7 +150,7 @@ class Session(ExecutorWrapper):
         """Report the change, make it, and report the answer. Raises :class:`TypeError` for one that no property
         knows."""
         if action.what not in CHANGES:
-            raise TypeError(f"no property knows {action.what!r}: see harness.invariants.mutations.CHANGES")
+            raise TypeError(f"no property knows {action.what!r}: see harness.invariants.actions.CHANGES")
         lab, monitor = self.observer.lab, self.observer.monitor
         self.observer.catch_up()
         act = Act(lab.now(), self._actor, action.what, action.arguments, self.observer.now())

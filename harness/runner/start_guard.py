@@ -8,8 +8,8 @@ from typing import Any, TypeVar, cast
 
 from harness.cluster import ClusterView, Database, nb_leader
 from harness.executor import Executor, LabExecutor, WaitTimeout
+from harness.procedures.steps.leadership import HANDS_OVER_WITHIN, request_transfer
 from harness.runner.executor_wrapper import Action, ExecutorWrapper
-from harness.steps.leadership import HANDS_OVER_WITHIN, request_transfer
 
 T = TypeVar("T")
 

@@ -16,8 +16,8 @@ from typing import Any
 
 from support_kube_objects import everything
 
+from harness.addons.pasted.collect import script
 from harness.cluster import DATABASES
-from harness.collect import script
 from harness.executor import LabExecutor
 
 IN_A_POD = {

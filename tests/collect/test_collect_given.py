@@ -92,10 +92,12 @@ def test_what_is_mistyped_gets_one_clear_line(words: str, answer: str) -> None:
 
 def test_collect_needs_no_more_than_the_script() -> None:
     """It runs on laptops: no executor is loaded, some of which need Linux."""
-    code = "import sys, harness.commands.collect; print(*sys.modules)"
+    code = "import sys, harness.cli.commands.collect; print(*sys.modules)"
     done = subprocess.run([sys.executable, "-c", code], cwd=ROOT, capture_output=True, text=True, check=True)
     loaded = [
-        name for name in done.stdout.split() if name.startswith(("harness.executors.", "fake_", "harness.search"))
+        name
+        for name in done.stdout.split()
+        if name.startswith(("harness.executors.", "fake_", "harness.rehearsal.search"))
     ]
     assert loaded == []
 

@@ -15,8 +15,8 @@ from support_cli import complaint, ovnswap
 from support_kubectl import Kubectl, kubectl_of
 from support_messages import mentions
 
+from harness.addons.pasted.collect import redact, script
 from harness.cluster.spec import ClusterSpec
-from harness.collect import redact, script
 from harness.executors.sim.executor import SimulatedExecutor
 
 NODES = (

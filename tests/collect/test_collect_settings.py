@@ -7,10 +7,10 @@ from pathlib import Path
 
 from support_kubectl import kubectl_of
 
+from harness.addons.pasted.reader import Text, read_cluster
 from harness.cluster import CENTRAL
 from harness.cluster.spec import ClusterSpec
 from harness.cluster.workload_settings import WorkloadSettings
-from harness.evidence import Text, read_cluster
 from harness.executors.sim.executor import SimulatedExecutor
 
 

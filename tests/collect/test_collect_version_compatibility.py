@@ -8,9 +8,9 @@ from pathlib import Path
 import pytest
 from support_kubectl import kubectl_of
 
+from harness.addons.pasted.reader import Text, read_cluster
 from harness.cluster import CENTRAL, nb_leader
 from harness.cluster.spec import ClusterSpec, installed
-from harness.evidence import Text, read_cluster
 from harness.executors.sim.executor import SimulatedExecutor
 
 

@@ -15,14 +15,14 @@ import yaml
 from support_kubectl import Kubectl, kubectl_of
 from support_messages import mentions
 
+from harness.addons.pasted.reader import Text, read_cluster
 from harness.cluster.spec import ClusterSpec
-from harness.diagnosis import diagnose
 from harness.errors import BadInput, Refused
-from harness.evidence import Text, read_cluster
 from harness.executors.sim.executor import SimulatedExecutor
 from harness.procedures import guarded
-from harness.report.durations import durations
-from harness.steps import Label, SetEnv, Unlabel
+from harness.procedures.remedies import diagnose
+from harness.procedures.steps import Label, SetEnv, Unlabel
+from harness.rehearsal.durations import durations
 
 NODES = tuple((f"host-{name}", f"10.9.0.{number}") for number, name in enumerate("abcd", 11))
 A, B, C, D = (name for name, _ in NODES)

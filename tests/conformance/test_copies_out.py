@@ -17,7 +17,7 @@ from support_views import healthy
 
 from harness.cluster import Database
 from harness.executors.kube import ovsdb_commands
-from harness.steps import lines
+from harness.procedures.steps import command_lines as lines
 
 NB = Database.NB
 pytestmark = pytest.mark.usefixtures("real_ovsdb")

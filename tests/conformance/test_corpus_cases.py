@@ -7,7 +7,7 @@ from pathlib import Path
 from catalogue import CASES
 from release_cases import SCENARIOS
 
-from harness.search import corpus
+from harness.rehearsal import corpus
 
 ENTRIES = corpus.load(Path(__file__).parents[2] / "scenarios" / "corpus")
 

@@ -13,7 +13,7 @@ from support_views import healthy
 from harness.cluster import Database
 from harness.cluster.database_copy import LAST_COPY
 from harness.executors.kube.node_directory import FOUND
-from harness.steps import FoundCluster
+from harness.procedures.steps import FoundCluster
 
 NB = Database.NB
 SCHEMA = "/usr/share/ovn/ovn-nb.ovsschema"

@@ -12,7 +12,7 @@ import pytest
 
 from harness.cluster import Database
 from harness.cluster.spec import ClusterSpec
-from harness.procedures.wanted import Wanted
+from harness.procedures.request import Wanted
 from harness.rehearsal import single_run
 from harness.rehearsal.case import Case, PlannedFault
 from harness.rehearsal.lab_setup import opened

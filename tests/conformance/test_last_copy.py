@@ -14,8 +14,8 @@ from harness.cluster import DATABASES, Database, health
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.spec import ClusterSpec
 from harness.errors import Refused
-from harness.procedures.wanted import Wanted, make
-from harness.procedures.ways_out import diagnose
+from harness.procedures.remedies import diagnose
+from harness.procedures.request import Wanted, make
 from harness.runner.runner import run
 
 A, B, C = (f"kube-ovn-control-plane{number}" for number in ("", 2, 3))

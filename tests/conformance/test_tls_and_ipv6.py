@@ -21,7 +21,7 @@ from pathlib import Path
 import pytest
 
 from harness.cluster import DATABASES, ClusterView, Database, Report, health, raft_status
-from harness.steps.raft import Remove
+from harness.procedures.steps.raft import Remove
 
 ROOT = Path(__file__).resolve().parents[2]
 IMAGE = ROOT / "ci" / "kind" / "image"

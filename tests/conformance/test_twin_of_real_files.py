@@ -8,14 +8,14 @@ from pathlib import Path
 
 import pytest
 
+from harness.addons.pasted import cluster_spec as twin
+from harness.cli.options.values import ClusterOptions
 from harness.cluster import DATABASES, Database, health
 from harness.cluster.spec import ClusterSpec
-from harness.commands import twin
-from harness.commands.option_values import ClusterOptions
 from harness.executors.ovsdb.executor import OvsdbExecutor
 from harness.executors.sim import database_files
 from harness.executors.sim.executor import SimulatedExecutor
-from harness.procedures.wanted import Wanted
+from harness.procedures.request import Wanted
 from harness.rehearsal import single_run
 from harness.rehearsal.case import Case
 from harness.rehearsal.single_run import Verdict

@@ -11,7 +11,8 @@ import pytest
 from catalogue import CASES, recorded
 from catalogue.compare import difference, fake_complaint
 
-from fake_raft import elections, links, membership, opening, process, replication
+from fake_raft import elections, links, membership, process, replication
+from fake_raft import startup as opening
 from fake_raft.disk import NoteRecord
 from fake_raft.messages import AppendRequest, Entry
 from fake_raft.process import PERFORM, Process

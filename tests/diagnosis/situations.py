@@ -22,7 +22,7 @@ from harness.cluster import (
 )
 from harness.cluster.addresses import raft_address
 from harness.cluster.file_problem import FileProblem, FileState
-from harness.cluster.statements import ANEW
+from harness.cluster.status_precedence import ANEW
 
 A, B, C, D, E = names_of(5)
 NB, SB = Database.NB, Database.SB

@@ -11,11 +11,12 @@ from situations import BITES, LOOK_ALIKES, NB, SB, A, B, C, heard, kicked, not_a
 from support_messages import mentions, numbers_in
 from support_views import healthy
 
+from harness.cli import suggestions as same_cluster
+from harness.cli.embedded_commands import find_commands
 from harness.cluster.preflight import REFUSED, Check
-from harness.commands import same_cluster
-from harness.commands.embedded_commands import find_commands
-from harness.diagnosis import CATALOGUE, Condition, conditions, kubectl
-from harness.procedures.ways_out import diagnose
+from harness.procedures.diagnosis import CATALOGUE, Condition, conditions
+from harness.procedures.diagnosis import advice_commands as kubectl
+from harness.procedures.remedies import diagnose
 
 BY_ID = {condition.id: condition for condition in CATALOGUE}
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from support_views import healthy, names_of
 
-from harness.diagnosis import diagnose
+from harness.procedures.remedies import diagnose
 
 
 @pytest.mark.parametrize("members", [2, 4])

@@ -9,10 +9,10 @@ import pytest
 from support_cli import complaint, ovnswap
 from support_messages import mentions
 
-from harness.commands.explain import entry_of, explanation, explanations
-from harness.diagnosis import CATALOGUE
+from harness.cli.commands.explain import entry_of, explanation, explanations
 from harness.errors import BadInput
-from harness.rehearsal.fault_catalogue import FAULTS
+from harness.procedures.diagnosis import CATALOGUE
+from harness.rehearsal.faults.catalogue import FAULTS
 
 ENTRIES = explanations()
 

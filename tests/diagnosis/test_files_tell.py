@@ -12,9 +12,9 @@ from support_views import healthy, names_of
 from harness import executors
 from harness.cluster import DATABASES, DatabaseCopy, Fact, NodeFiles
 from harness.cluster.spec import ClusterSpec
-from harness.procedures.wanted import Wanted, make
-from harness.procedures.ways_out import diagnose
-from harness.rehearsal.beginnings import begin
+from harness.procedures.remedies import diagnose
+from harness.procedures.request import Wanted, make
+from harness.rehearsal.faults.initial import begin
 from harness.tape import Tape
 
 A, B, C = names_of(3)

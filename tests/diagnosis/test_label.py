@@ -8,7 +8,7 @@ from support_views import healthy, names_of
 
 from harness.cluster import Fact
 from harness.procedures import guarded
-from harness.procedures.ways_out import diagnose
+from harness.procedures.remedies import diagnose
 
 A, B, C, D = names_of(4)
 

@@ -7,7 +7,7 @@ from pathlib import Path
 from situations import BITES
 from support_cli import ovnswap
 
-from harness.diagnosis.conditions import majority
+from harness.procedures.diagnosis.conditions import majority
 
 PAGE = Path(__file__).parents[1] / "transcripts" / "page"
 

@@ -13,8 +13,8 @@ from support_messages import mentions
 from support_views import healthy
 
 from harness.cluster import Database
-from harness.diagnosis import kubectl
-from harness.util.shell import only_on
+from harness.procedures.diagnosis import advice_commands as kubectl
+from harness.util.quoting import only_on
 
 IP = """#!/bin/sh
 # ip addr show to ADDRESS, on a machine with two addresses

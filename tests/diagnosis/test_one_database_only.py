@@ -9,8 +9,8 @@ from support_views import healthy, names_of
 
 from harness.cluster import Database
 from harness.procedures import guarded
-from harness.procedures.plan_diagnosis import lost_majority
-from harness.procedures.ways_out import diagnose
+from harness.procedures.planning.validation import lost_majority
+from harness.procedures.remedies import diagnose
 
 A, B, C, D = names_of(4)
 ID = "one-database-only"

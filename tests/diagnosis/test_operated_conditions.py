@@ -9,10 +9,10 @@ from situations import BITES
 from support_views import healthy, names_of
 
 from harness.cluster import Fact
-from harness.commands.operate import check_release
-from harness.diagnosis import plan_checks
 from harness.errors import Refused
+from harness.operations.apply import check_release
 from harness.procedures import documented
+from harness.procedures.diagnosis import plan_checks
 
 A, B, C = names_of(3)
 

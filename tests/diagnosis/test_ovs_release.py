@@ -7,7 +7,7 @@ from dataclasses import replace
 import pytest
 from support_views import healthy
 
-from harness.procedures.ways_out import diagnose
+from harness.procedures.remedies import diagnose
 
 
 @pytest.mark.parametrize(

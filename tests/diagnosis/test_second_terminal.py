@@ -9,8 +9,8 @@ import pytest
 from harness import executors
 from harness.cluster import CENTRAL
 from harness.cluster.spec import ClusterSpec
-from harness.procedures.wanted import Wanted, make
-from harness.report.overview import overview
+from harness.procedures.request import Wanted, make
+from harness.report.status import overview
 from harness.report.text import headline
 from harness.runner import Runner
 

@@ -11,14 +11,14 @@ from situations import NB, B, C, D, kicked, seen, with_tls
 from support_messages import mentions
 from support_views import Cluster, healthy
 
-from harness.cli import cli
+from harness.cli.app import cli
 from harness.cluster import DATABASES
 from harness.cluster.raft_status import render
 from harness.procedures import guarded
 from harness.procedures.plan import Plan
 from harness.procedures.recover import recover
+from harness.procedures.remedies import diagnose
 from harness.procedures.repair import repair
-from harness.procedures.ways_out import diagnose
 
 
 def switched(cluster: Cluster, to: str = "true") -> Cluster:

@@ -12,9 +12,9 @@ from support_views import Cluster, healthy, names_of
 
 from harness.cluster import Node
 from harness.cluster.preflight import Check
-from harness.procedures.wanted import Wanted, make
-from harness.procedures.ways_out import diagnose
-from harness.report.overview import Change, overview
+from harness.procedures.remedies import diagnose
+from harness.procedures.request import Wanted, make
+from harness.report.status import Change, overview
 
 A, B, C, D = names_of(4)
 PLAN = re.compile(r": ovnswap plan (\w+)((?: (?!--)[\w.-]*\w)?)((?: --[\w-]+(?: [\w.-]*\w)?)*)")

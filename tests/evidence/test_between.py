@@ -11,13 +11,13 @@ from support_texts import NB as LATE_NB
 from support_texts import NODE_TABLE, POD_TABLE, PODS
 from support_texts import SB as LATE_SB
 
+from harness.addons.pasted.reader import KnownCluster, Text, read_cluster
 from harness.cluster import Remark
-from harness.diagnosis import diagnose
 from harness.errors import BadInput, Refused
-from harness.evidence import KnownCluster, Text, read_cluster
-from harness.procedures.wanted import Wanted, make
+from harness.procedures.remedies import diagnose
+from harness.procedures.request import Wanted, make
 from harness.report import text
-from harness.report.overview import overview
+from harness.report.status import overview
 from harness.report.text import CONDITIONS
 
 NB, SB = (text.replace("(self) next_index=41", "(self) next_index=2") for text in (LATE_NB, LATE_SB))

@@ -26,10 +26,10 @@ from support_texts import (
     table,
 )
 
+from harness.addons.pasted.reader import KnownCluster, Text, read_cluster
 from harness.cluster import Database, Fact, ServerEntry, health
 from harness.cluster.raft_status import render
 from harness.errors import BadInput
-from harness.evidence import KnownCluster, Text, read_cluster
 
 HERE = "ovn-central-5c9d7-"
 

@@ -9,13 +9,13 @@ import pytest
 from support_messages import mentions
 from support_texts import ADDRESSES, NB, POD_HEAD, POD_ROWS, POD_TABLE, PODS, SB, WORKER, deployment, pod_row, table
 
+from harness.addons.pasted.facts import PASTE
+from harness.addons.pasted.reader import KnownCluster, Text, read_cluster
 from harness.cluster import Fact
 from harness.cluster.preflight import Check
-from harness.diagnosis import diagnose
 from harness.errors import BadInput
-from harness.evidence import KnownCluster, Text, read_cluster
-from harness.evidence.gathered import PASTE
-from harness.procedures.wanted import Wanted, make
+from harness.procedures.remedies import diagnose
+from harness.procedures.request import Wanted, make
 
 NEWCOMER = "ovn-central-5c9d7-ddddd"
 FAILS = pod_row(NEWCOMER, *WORKER, "CrashLoopBackOff")

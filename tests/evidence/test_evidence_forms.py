@@ -10,9 +10,9 @@ from collections.abc import Callable
 import pytest
 from support_texts import NB, NODE_TABLE, POD_TABLE, SB
 
+from harness.addons.pasted.reader import Text, read_cluster
 from harness.cluster import ClusterView
 from harness.errors import BadInput
-from harness.evidence import Text, read_cluster
 
 PARTS = {"pods": POD_TABLE, "nodes": NODE_TABLE, "nb": NB, "sb": SB}
 

@@ -11,11 +11,11 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from support_texts import NB, NODE_TABLE, POD_TABLE, SB, listed, objects
 
+from harness.addons.pasted.reader import Text, read_cluster
 from harness.cluster import ClusterView
 from harness.cluster.addresses import host_of, is_ip, is_raft_address
 from harness.cluster.object_names import is_label, is_object_name
 from harness.errors import BadInput
-from harness.evidence import Text, read_cluster
 
 OBJECTS = listed(objects())
 LOG = f"$ kubectl get pod -o wide\n{POD_TABLE}$ kubectl ko nb status\n{NB}$ kubectl ko sb status\n{SB}"

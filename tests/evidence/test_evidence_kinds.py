@@ -25,12 +25,12 @@ from support_texts import (
     table,
 )
 
-from harness.collect import made_at
-from harness.diagnosis import diagnose
+from harness.addons.pasted.collect import made_at
+from harness.addons.pasted.reader import KnownCluster, Text, read_cluster
 from harness.errors import BadInput, Refused
-from harness.evidence import KnownCluster, Text, read_cluster
-from harness.procedures.wanted import Wanted, make
-from harness.steps import RestartOutdated
+from harness.procedures.remedies import diagnose
+from harness.procedures.request import Wanted, make
+from harness.procedures.steps import RestartOutdated
 
 C = "ctl-c"
 

@@ -8,11 +8,11 @@ import pytest
 from support_messages import mentions
 from support_texts import NB, POD_TABLE, SB
 
-from harness.diagnosis import CATALOGUE
+from harness.addons.pasted.facts import PASTE
+from harness.addons.pasted.logs import _MEANINGS
+from harness.addons.pasted.reader import Text, read_cluster
 from harness.errors import BadInput
-from harness.evidence import Text, read_cluster
-from harness.evidence.gathered import PASTE
-from harness.evidence.logs import _MEANINGS
+from harness.procedures.diagnosis import CATALOGUE
 
 AT = "2031-05-04T11:22:33.444Z"
 FINE = f"{AT}|00002|ovsdb_server|INFO|ovsdb-server (Open vSwitch) 3.1.4\n"

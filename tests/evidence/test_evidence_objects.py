@@ -9,10 +9,10 @@ import yaml
 from support_messages import mentions
 from support_texts import ADDRESSES, NB, PODS, SB, agents, deployment, listed, node_object, objects, pod_object
 
+from harness.addons.pasted.reader import KnownCluster, Text, read_cluster
 from harness.cluster import Fact
-from harness.diagnosis import diagnose
 from harness.errors import BadInput
-from harness.evidence import KnownCluster, Text, read_cluster
+from harness.procedures.remedies import diagnose
 
 ALL = objects()
 

@@ -9,12 +9,12 @@ import pytest
 from support_messages import mentions
 from support_texts import ADDRESSES, NB, NODE_TABLE, POD_TABLE, PODS, SIDS, TAIL, server, status
 
+from harness.addons.pasted.reader import Text, read_cluster
 from harness.cluster import ClusterView, Database, PeerConnection, ServerEntry
 from harness.cluster.preflight import Check
 from harness.cluster.raft_status import render
-from harness.diagnosis import diagnose
 from harness.errors import BadInput
-from harness.evidence import Text, read_cluster
+from harness.procedures.remedies import diagnose
 
 C = ADDRESSES["ctl-c"]
 LEADER = NB.replace("(self) next_index=41", "(self) next_index=2")

@@ -9,11 +9,11 @@ import pytest
 from support_messages import mentions
 from support_texts import ADDRESSES, POD_TABLE, PODS, SB, SIDS, deployment, server
 
+from harness.addons.pasted.reader import Text, read_cluster
 from harness.cluster import ClusterView, Database, MemberStatus, PeerConnection, ServerEntry, health
 from harness.cluster.raft_status import render
-from harness.diagnosis import diagnose
-from harness.evidence import Text, read_cluster
-from harness.procedures.wanted import Wanted, make
+from harness.procedures.remedies import diagnose
+from harness.procedures.request import Wanted, make
 
 NB = Database.NB
 A, B, C = ADDRESSES

@@ -18,11 +18,11 @@ from support_texts import (
     table,
 )
 
+from harness.addons.pasted.reader import Text, read_cluster
 from harness.cluster import CENTRAL, DATABASES
-from harness.diagnosis import diagnose
 from harness.errors import Refused
-from harness.evidence import Text, read_cluster
 from harness.procedures import guarded
+from harness.procedures.remedies import diagnose
 
 ROLE = "node-role.kubernetes.io/control-plane="
 

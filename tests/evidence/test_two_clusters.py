@@ -9,8 +9,8 @@ import pytest
 from support_messages import mentions
 from support_texts import ADDRESSES, NB, NODE_TABLE, POD_TABLE, PODS, SB, SIDS
 
+from harness.addons.pasted.reader import Text, read_cluster
 from harness.errors import BadInput
-from harness.evidence import Text, read_cluster
 
 OTHERS = {"10.44.0.": "192.168.7.", "ctl-": "bj-", "work-": "sh-", "5c9d7": "77f9b"}
 OTHERS |= {sid: f"7{sid[1:]}" for sids in SIDS.values() for sid in (*sids.values(), "d0d0", "e0d0")}

@@ -30,7 +30,7 @@ LOOK = 0.05
 _PROCESSES = multiprocessing.get_context("forkserver")
 """Commands are split from a process that has the package ``kubernetes`` loaded, which takes seconds."""
 _PROCESSES.set_forkserver_preload(
-    ["pytest", "harness.cli", "harness.commands.apply", "harness.executors.kube.executor"]
+    ["pytest", "harness.cli.app", "harness.cli.commands.apply", "harness.executors.kube.executor"]
 )
 
 

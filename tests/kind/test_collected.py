@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 from operators import Operator
 
-from harness.collect import script
+from harness.addons.pasted.collect import script
 from harness.executors.kind.executor import KindExecutor
 from harness.executors.kind.executor import directory as lab_directory
 

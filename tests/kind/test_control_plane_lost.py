@@ -10,7 +10,7 @@ from harness.cluster import Database
 from harness.cluster.faults import Fault, FaultKind
 from harness.errors import ExitCode
 from harness.executors.kind.executor import KindExecutor
-from harness.procedures.wanted import Wanted, make
+from harness.procedures.request import Wanted, make
 
 pytestmark = [pytest.mark.ovn(backends=["kind"]), pytest.mark.timeout(3600)]
 

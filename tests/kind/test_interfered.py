@@ -13,7 +13,7 @@ from harness.errors import ExitCode
 from harness.executors.kind.executor import KindExecutor
 from harness.executors.kind.faults import TABLE, docker
 from harness.executors.kube import ovsdb_commands
-from harness.procedures.wanted import Wanted, make
+from harness.procedures.request import Wanted, make
 from scenarios import support
 
 pytestmark = [pytest.mark.ovn(backends=["kind"]), pytest.mark.timeout(3600)]

@@ -22,7 +22,7 @@ from operators import Operator, Running, StepSeen
 from harness.cluster import Database
 from harness.errors import ExitCode
 from harness.executors.kind.executor import KindExecutor
-from harness.procedures.wanted import Wanted, make
+from harness.procedures.request import Wanted, make
 
 pytestmark = [pytest.mark.ovn(backends=["kind"]), pytest.mark.timeout(5400)]
 

@@ -15,7 +15,7 @@ from harness.cluster import DATABASES
 from harness.cluster.client_history import History
 from harness.executors.kind.executor import KindExecutor
 from harness.procedures.plan import Plan
-from harness.procedures.wanted import Wanted, make
+from harness.procedures.request import Wanted, make
 from harness.pytest_plugin import OPTIONS
 
 pytestmark = [pytest.mark.ovn(backends=["kind"]), pytest.mark.timeout(3600)]

@@ -20,7 +20,7 @@ from harness.cluster.addresses import host_of
 from harness.errors import ExitCode
 from harness.executors.kind.executor import KindExecutor
 from harness.executors.kind.faults import docker
-from harness.procedures.wanted import Wanted, make
+from harness.procedures.request import Wanted, make
 
 pytestmark = [pytest.mark.ovn(backends=["kind"]), pytest.mark.timeout(2400)]
 

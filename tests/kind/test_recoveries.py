@@ -16,7 +16,7 @@ from harness.cluster import DATABASES, Database
 from harness.cluster.faults import Fault, FaultKind
 from harness.errors import ExitCode
 from harness.executors.kind.executor import KindExecutor
-from harness.procedures.wanted import Wanted, make
+from harness.procedures.request import Wanted, make
 from scenarios import support
 
 pytestmark = [pytest.mark.ovn(backends=["kind"]), pytest.mark.timeout(2400)]

@@ -18,9 +18,9 @@ from troubles import TROUBLES, wipe_a_node
 
 from harness.cluster import CENTRAL, Database
 from harness.errors import ExitCode
-from harness.executors.cluster import environment_patch
+from harness.executors.base import environment_patch
 from harness.executors.kind.executor import KindExecutor
-from harness.procedures.wanted import Wanted, make
+from harness.procedures.request import Wanted, make
 
 pytestmark = [pytest.mark.ovn(backends=["kind"]), pytest.mark.timeout(7200)]
 

@@ -1,6 +1,6 @@
-"""Writes ``harness/lab_api/messages.txt`` anew, from the field tags of Kubernetes' Go types. Needs ``go``.
+"""Writes ``harness/addons/lab/server/messages.txt`` anew, from the field tags of Kubernetes' Go types. Needs ``go``.
 
-The release is that of ``harness/console/schemas.json``.
+The release is that of ``harness/addons/lab/kube/schemas.json``.
 """
 
 from __future__ import annotations
@@ -11,7 +11,7 @@ import subprocess
 from collections import Counter
 from pathlib import Path
 
-from harness.console.schemas import recorded
+from harness.addons.lab.kube.schemas import recorded
 
 PLAIN = {"string": "string", "bool": "bool", "int32": "int", "int64": "int", "[]byte": "bytes", "UID": "string"}
 PLAIN |= {"Time": "time", "MicroTime": "micro", "Quantity": "quantity", "IntOrString": "either"}
@@ -59,7 +59,7 @@ def main() -> None:
     times = Counter(name for _, name in messages)
     text = "".join(f"{group}.{name}: {', '.join(fields)}\n" for (group, name), fields in sorted(messages.items()))
     text = re.sub(r"\w+\.(\w+)", lambda one: one[0] if times[one[1]] > 1 else one[1], text)
-    path = Path(__file__).parents[2] / "harness" / "lab_api" / "messages.txt"
+    path = Path(__file__).parents[2] / "harness" / "addons" / "lab" / "server" / "messages.txt"
     head = "".join(line for line in path.read_text().splitlines(keepends=True) if line.startswith("#"))
     path.write_text(re.sub(r"v0\.[\d.]*\d", RELEASE, head) + text)
 

@@ -26,11 +26,12 @@ from kubernetes import client, config, watch
 from urllib3.exceptions import ProtocolError
 
 from harness import scenario
+from harness.addons.lab import practice
+from harness.addons.lab import workspace as surroundings
+from harness.addons.lab.server.app import ApiServer
 from harness.cluster import Database, kube_objects
 from harness.cluster.spec import TODAY, ClusterSpec
 from harness.executors.ovsdb.executor import OvsdbExecutor
-from harness.lab_api import practice, surroundings
-from harness.lab_api.server import ApiServer
 from harness.procedures import documented, guarded
 
 ALLOCATED = "ovn.kubernetes.io/allocated"

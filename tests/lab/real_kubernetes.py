@@ -1,6 +1,6 @@
 """A real Kubernetes API server on 127.0.0.1, with etcd and its controllers, and without containers.
 
-``python tests/lab/real_kubernetes.py`` records its schemas for ``harness/console/schemas.py``.
+``python tests/lab/real_kubernetes.py`` records its schemas for ``harness/addons/lab/kube/schemas.py``.
 """
 
 from __future__ import annotations
@@ -280,10 +280,10 @@ def written(found: dict[str, Any]) -> str:
 if __name__ == "__main__":
     with opened() as real:
         last, patches = schemas(real), []
-    (ROOT / "harness" / "console" / "schemas.json").write_text(written(last) + "\n", encoding="utf-8")
+    (ROOT / "harness/addons/lab/kube" / "schemas.json").write_text(written(last) + "\n", encoding="utf-8")
     for release in OLDER:
         with opened(release) as real:
             before, last = last, schemas(real, last)
         patches.append(f'"{release}": {written(difference(before, last))}')
     text = "{\n" + ",\n".join(patches) + "\n}\n"
-    (ROOT / "harness" / "console" / "older_schemas.json").write_text(text, encoding="utf-8")
+    (ROOT / "harness/addons/lab/kube" / "older_schemas.json").write_text(text, encoding="utf-8")

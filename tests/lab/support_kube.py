@@ -6,10 +6,10 @@ import pytest
 from support_cli import ovnswap
 from support_lab import Lab
 
+from harness.addons.lab.practice import Practice
 from harness.executors.kube import executor as kubernetes
 from harness.executors.kube import node_directory
-from harness.lab_api.practice import Practice
-from harness.steps import nodes
+from harness.procedures.steps import nodes
 
 CONTEXT = "ovnswap-lab"
 

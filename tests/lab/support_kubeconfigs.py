@@ -21,9 +21,9 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from support_gateways import LOOPBACK, Gateways
 from support_lab import Lab
 
+from harness.addons.lab.server.rbac import KNOWN, MASTERS, Act, User
 from harness.errors import OvnswapError
 from harness.executors.kube import api, pod_exec
-from harness.lab_api.access import KNOWN, MASTERS, Act, User
 
 CONTEXT = "prod"
 NAMESPACE, CONTAINER = "kube-system", "ovn-central"

@@ -13,11 +13,12 @@ from pathlib import Path
 import pytest
 
 from harness import executors
+from harness.addons.lab import practice
+from harness.addons.lab import workspace as surroundings
+from harness.addons.lab.protocols import LabCluster
+from harness.addons.lab.server.app import ApiServer
+from harness.addons.lab.state_dirs import KUBECONFIG
 from harness.cluster.spec import ClusterSpec
-from harness.console.cluster import LabCluster
-from harness.lab_api import practice, surroundings
-from harness.lab_api.folders import KUBECONFIG
-from harness.lab_api.server import ApiServer
 
 SPEED = 30.0
 SPEC = ClusterSpec(spares=1)

@@ -16,14 +16,16 @@ import pytest
 from support_cli import complaint, ovnswap
 from support_lab import needs_kubectl
 
+from harness.addons.controllers import campaign as commands
+from harness.addons.controllers import single_run as controllers
+from harness.addons.controllers.campaign import Tried
+from harness.addons.controllers.single_run import Controller, Hit, Ran, Reason, places, run
+from harness.addons.lab import machine_events as infrastructure
+from harness.addons.lab.kube.requests import Asked
+from harness.addons.lab.machine_events import leaves_majority
+from harness.addons.lab.sandbox import bubblewrap as sandbox
 from harness.cluster.spec import ClusterSpec
-from harness.commands import controllers as commands
-from harness.commands.controllers import Tried
-from harness.console.requests import Asked
 from harness.errors import BadInput
-from harness.lab_api import controllers, infrastructure, sandbox
-from harness.lab_api.controllers import Controller, Hit, Ran, Reason, places, run
-from harness.lab_api.infrastructure import leaves_majority
 from harness.util.signals import Stop
 
 WHY = sandbox.unavailable()

@@ -10,10 +10,10 @@ from support_documented_page import build_page
 from support_lab import needs_kubectl
 from test_gate_programs import RECOVERY, in_a_sandbox
 
+from harness.addons.runbooks.execution import script_run as scripts
+from harness.addons.runbooks.reader import WrittenFor
 from harness.cluster.spec import TODAY, ClusterSpec
-from harness.lab_api import scripts
 from harness.rehearsal.case import PlannedFault
-from harness.runbook import WrittenFor
 
 PAGES = ROOT / "tests" / "runbooks" / "operators"
 FEW = ("--runs", "1", "--jobs", "1", "--replays", "0", "--kube-ovn", "v1.13.15", "--kubernetes", "1.20", "--ovs", "3.1")

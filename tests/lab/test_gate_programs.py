@@ -16,16 +16,18 @@ from support_cli import complaint, ovnswap
 from support_lab import has_modules, needs_kubectl
 from support_messages import mentions
 
+from harness.addons.gate import script_stages as plays
+from harness.addons.gate.engine import Settings
+from harness.addons.gate.result import GateResult, StageResult, figures
+from harness.addons.gate.script_campaign import never_ends
+from harness.addons.gate.subject import Subject
+from harness.addons.lab.kube.requests import Asked
+from harness.addons.lab.sandbox import bubblewrap as sandbox
+from harness.addons.lab.sandbox.unsupported import judged
+from harness.addons.runbooks.execution import script_run as scripts
+from harness.cli.inputs import programs
 from harness.cluster.spec import ClusterSpec
-from harness.commands import plays, programs
-from harness.commands.as_is import never_ends
-from harness.console.requests import Asked
 from harness.errors import BadInput
-from harness.gate.gate import Settings
-from harness.gate.subject import Subject
-from harness.gate.verdict import GateResult, StageResult, figures
-from harness.lab_api import sandbox, scripts
-from harness.lab_api.refused import judged
 from harness.rehearsal.case import PlannedFault, Position
 
 WHY = sandbox.unavailable()

@@ -22,8 +22,8 @@ from support_gateways import LOOPBACK
 from support_kubeconfigs import CONTEXT, PLUGIN_API, PROXIED_HOST, Setup, encode, prepared
 from support_lab import Lab, needs_kubectl, opened
 
+from harness.addons.lab.server.rbac import MASTERS
 from harness.errors import ExitCode
-from harness.lab_api.access import MASTERS
 
 PAGE = ROOT / "docs" / "how-to" / "connect-to-a-cluster.md"
 PASSWORD = "p@ss:w/rd-of-the-proxy"

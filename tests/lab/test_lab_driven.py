@@ -6,8 +6,8 @@ import asyncio
 from contextlib import closing
 
 from harness import executors
+from harness.addons.lab.sandbox.clock import SETTLES, DrivenTimes
 from harness.cluster.spec import ClusterSpec
-from harness.lab_api.driven import SETTLES, DrivenTimes
 
 LATE = 3 * SETTLES
 """Seconds for which a busy machine keeps the client from running after its request."""

@@ -9,15 +9,16 @@ import pytest
 from support_cli import ovnswap
 from support_messages import numbers_in
 
+from harness.addons.lab import machine_events as infrastructure
+from harness.addons.lab import practice_report as verdict
+from harness.addons.lab.clock import Times
+from harness.addons.lab.kube.requests import Asked
+from harness.addons.lab.machine_events import Infrastructure
+from harness.addons.lab.practice import Practice
 from harness.cluster import CENTRAL, DATABASES, health
 from harness.cluster.spec import ClusterSpec
-from harness.console.requests import Asked
-from harness.console.times import Times
 from harness.errors import BadInput
 from harness.executors.sim.executor import SimulatedExecutor
-from harness.lab_api import infrastructure, verdict
-from harness.lab_api.infrastructure import Infrastructure
-from harness.lab_api.practice import Practice
 from harness.tape import Tape
 
 TEXT = infrastructure.OURS.read_text()

@@ -9,13 +9,14 @@ from pathlib import Path
 import pytest
 from support_lab import Lab, needs_kubectl
 
+from harness.addons.lab.sandbox import bubblewrap as sandbox
+from harness.addons.runbooks.execution import script_run as scripts
 from harness.cluster import CENTRAL
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.spec import CHART_V2_VERSION_COMPATIBILITY, TODAY, ClusterSpec
 from harness.executors import create, kube
-from harness.lab_api import sandbox, scripts
-from harness.procedures.wanted import Wanted, make
-from harness.report.typed import typed_steps
+from harness.procedures.request import Wanted, make
+from harness.report.plan_commands import typed_steps
 
 SPEC = ClusterSpec(spares=1, versions=TODAY, version_compatibility=CHART_V2_VERSION_COMPATIBILITY)
 LEADER, *_, SPARE = SPEC.node_names()

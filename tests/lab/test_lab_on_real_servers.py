@@ -10,9 +10,9 @@ from support_cli import complaint, ovnswap
 from support_lab import Lab, needs_kubectl, opened
 from support_messages import mentions
 
+from harness.addons.lab.practice import Practice
 from harness.cluster import Database
 from harness.errors import BadInput
-from harness.lab_api.practice import Practice
 
 SPEED = 10.0
 NODE = "kube-ovn-control-plane3"

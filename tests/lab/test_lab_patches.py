@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from fake_kube import patches, selectors
-from harness.console.requests import by_pointers
+from harness.addons.lab.kube.requests import by_pointers
 
 CONTAINER = {"name": "a", "env": [{"name": "X", "value": "1"}, {"name": "Y", "value": "2"}], "args": ["x"]}
 

@@ -14,13 +14,14 @@ from support_lab import Lab
 from support_messages import labeled, numbers_in
 
 from harness import executors
+from harness.addons.lab import client as remote
+from harness.addons.lab import practice_report as verdict
+from harness.addons.lab.clock import Times
+from harness.addons.lab.practice import FIRST, LAST, Practice, prepare
 from harness.cluster import run_record
 from harness.cluster.spec import ClusterSpec
-from harness.console.times import Times
 from harness.errors import BadInput, ExitCode
 from harness.executors.sim.executor import SimulatedExecutor
-from harness.lab_api import remote, verdict
-from harness.lab_api.practice import FIRST, LAST, Practice, prepare
 from harness.report.page import render
 
 

@@ -10,9 +10,10 @@ import pytest
 from kubectl_commands import GROUPS, NB, ONE, Line, N
 from support_lab import needs_kubectl
 
+from harness.addons.lab.kubectl import Answer, QuickKubectl, Unsure
+from harness.addons.lab.sandbox import bubblewrap as sandbox
+from harness.addons.runbooks.execution import script_run as scripts
 from harness.cluster.spec import ClusterSpec
-from harness.console.kubectl import Answer, QuickKubectl, Unsure
-from harness.lab_api import sandbox, scripts
 
 WHY = sandbox.unavailable()
 NODE = "kube-ovn-control-plane4"

@@ -13,12 +13,13 @@ from support_cli import complaint, ovnswap
 from support_lab import has_modules, needs_kubectl
 from support_messages import mentions
 
+from harness.addons.lab.sandbox import bubblewrap as sandbox
+from harness.addons.runbooks.execution import script_run as scripts
+from harness.addons.runbooks.execution.program import script_of_page
+from harness.addons.runbooks.formats.source_file import command_of
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput
-from harness.lab_api import sandbox, scripts
-from harness.lab_api.program import script_of_page
 from harness.rehearsal.case import PlannedFault, Position
-from harness.runbook.source_file import command_of
 
 WHY = sandbox.unavailable()
 in_a_sandbox = pytest.mark.skipif(bool(WHY), reason=f"there is no sandbox here: {WHY}")

@@ -15,18 +15,18 @@ import pytest
 from fake_kube.objects import uid
 from fake_kube.resources import PODS
 from harness import executors
+from harness.addons.lab.clock import Times
+from harness.addons.lab.kube.objects import Objects
+from harness.addons.lab.nodes.containers import Containers, NotRunning
+from harness.addons.lab.shell import interpreter as shell
+from harness.addons.lab.shell.interpreter import Streams
 from harness.cluster import CENTRAL, Database, backup_file
 from harness.cluster.chassis import removal
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.spec import ClusterSpec
-from harness.console import shell
-from harness.console.containers import Containers, NotRunning
-from harness.console.objects import Objects
-from harness.console.shell import Streams
-from harness.console.times import Times
 from harness.executors.sim.executor import SimulatedExecutor
-from harness.steps import FoundCluster
-from harness.util.shell import only_on
+from harness.procedures.steps import FoundCluster
+from harness.util.quoting import only_on
 
 NB = "-t /var/run/ovn/ovnnb_db.ctl"
 

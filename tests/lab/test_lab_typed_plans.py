@@ -10,12 +10,13 @@ from pathlib import Path
 import pytest
 from support_lab import needs_kubectl
 
+from harness.addons.lab.sandbox import bubblewrap as sandbox
+from harness.addons.runbooks.execution import script_run as scripts
 from harness.cluster.spec import ClusterSpec
 from harness.executors import create
-from harness.lab_api import sandbox, scripts
-from harness.procedures.wanted import Wanted, make
-from harness.report.script import script
-from harness.report.typed import typed_steps
+from harness.procedures.request import Wanted, make
+from harness.report.plan_commands import typed_steps
+from harness.report.plan_script import script
 
 SPEC = ClusterSpec(spares=1)
 *_, LEAVER, SPARE = SPEC.node_names()

@@ -14,16 +14,16 @@ from support_cli import ovnswap
 from support_messages import mentions
 
 from harness import executors
+from harness.addons.gate import script_campaign as as_is
+from harness.addons.lab.kube.requests import Asked
+from harness.addons.lab.practice import Judged, Practice, prepare
+from harness.addons.lab.sandbox import bubblewrap as sandbox
+from harness.addons.lab.sandbox.clock import DrivenTimes
+from harness.addons.runbooks.execution.script_run import Ran, inject, mend
 from harness.cluster.recording import Recording
 from harness.cluster.spec import ClusterSpec
-from harness.commands import as_is
-from harness.console.requests import Asked
-from harness.lab_api import sandbox
-from harness.lab_api.driven import DrivenTimes
-from harness.lab_api.practice import Judged, Practice, prepare
-from harness.lab_api.scripts import Ran, inject, mend
 from harness.rehearsal.case import PlannedFault, Position
-from harness.report.outcome import EndLooks
+from harness.report.run_outcome import EndLooks
 
 CHANGE = Asked(1.0, "DELETE a pod", "kubectl delete", 1)
 SEEN = Recording("sim", "done", (), 0.0, 0.0, (), (), {})

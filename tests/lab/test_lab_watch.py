@@ -10,9 +10,9 @@ import pytest
 from support_lab import SPEC, SPEED
 
 from harness import executors
-from harness.console.backends import times_of
-from harness.console.objects import Objects
-from harness.console.requests import Object, Requests, Wanted, target
+from harness.addons.lab.kube.objects import Objects
+from harness.addons.lab.kube.requests import Object, Requests, Wanted, target
+from harness.addons.lab.nodes.backends import times_of
 
 MAPS = target("/api/v1/namespaces/default/configmaps")
 

@@ -14,11 +14,12 @@ from typing import NamedTuple
 import pytest
 from support_lab import needs_kubectl
 
-from harness import runbook
+from harness.addons.gate.subject import certain
+from harness.addons.lab.sandbox import bubblewrap as sandbox
+from harness.addons.runbooks import reader as runbook
+from harness.addons.runbooks.execution import script_run as scripts
+from harness.addons.runbooks.lint import ERROR
 from harness.cluster.spec import ClusterSpec
-from harness.gate.subject import certain
-from harness.lab_api import sandbox, scripts
-from harness.lint import ERROR
 from harness.rehearsal.case import PlannedFault, Position
 
 WHY = sandbox.unavailable()

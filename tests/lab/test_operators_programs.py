@@ -8,10 +8,10 @@ import pytest
 from support_cli import ROOT, ovnswap
 from support_lab import needs_kubectl
 
+from harness.addons.lab.sandbox import bubblewrap as sandbox
+from harness.addons.runbooks.execution.program import called, home_of, named_nodes
+from harness.addons.runbooks.formats.embedded_scripts import script_in
 from harness.cluster.spec import ClusterSpec
-from harness.lab_api import sandbox
-from harness.lab_api.program import called, home_of, named_nodes
-from harness.runbook.wrappers import script_in
 
 WHY = sandbox.unavailable()
 in_a_sandbox = pytest.mark.skipif(bool(WHY), reason=f"there is no sandbox here: {WHY}")

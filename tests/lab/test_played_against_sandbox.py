@@ -14,10 +14,10 @@ from pathlib import Path
 
 import pytest
 
+from harness.addons.gate.script_campaign import case_of
+from harness.addons.runbooks.execution import script_run as scripts
 from harness.cluster.spec import ClusterSpec
-from harness.commands.as_is import case_of
 from harness.errors import BadInput
-from harness.lab_api import scripts
 
 RUNBOOKS = Path(__file__).parents[1] / "runbooks"
 NODE = "kube-ovn-control-plane3"

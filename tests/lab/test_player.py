@@ -10,9 +10,9 @@ from pathlib import Path
 import pytest
 from support_cli import ovnswap
 
+from harness.addons.runbooks.execution import script_run as scripts
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput
-from harness.lab_api import scripts
 
 N = "kubectl -n kube-system"
 UNLABEL = "kubectl label node kube-ovn-control-plane3 kube-ovn/role-"

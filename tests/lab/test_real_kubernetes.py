@@ -23,8 +23,8 @@ import yaml
 from support_lab import SPEC, opened
 
 from fake_kube import resources
+from harness.addons.lab.kube import jsonpath, schemas
 from harness.cluster.spec import ClusterSpec
-from harness.console import jsonpath, schemas
 
 KINDS = {"merge": "merge-patch+json", "strategic": "strategic-merge-patch+json", "pointers": "json-patch+json"}
 KINDS["apply"] = "apply-patch+yaml"

@@ -7,10 +7,10 @@ import subprocess
 
 import pytest
 
-from harness.console.files import Files, Tree
-from harness.console.prompt import finish
-from harness.console.shell import Shell, Streams, nothing
-from harness.console.tools import usual
+from harness.addons.lab.operator_shell import finish
+from harness.addons.lab.shell.coreutils import usual
+from harness.addons.lab.shell.filesystem import Files, Tree
+from harness.addons.lab.shell.interpreter import Shell, Streams, nothing
 
 GIVEN = "A='one two' B= F=/etc/ovn/ovnnb_db.db IPS=10.0.0.1,10.0.0.2; L=(a 'b c' d); set -- 'x y' z; set -f\n"
 WORDS = [

@@ -21,10 +21,10 @@ from pathlib import Path
 from typing import Any
 
 from harness import executors
+from harness.addons.lab.server.app import NAME, ApiServer
 from harness.cluster import DATABASES, ClusterView, health
 from harness.cluster.spec import ClusterSpec
 from harness.errors import ExitCode
-from harness.lab_api.server import NAME, ApiServer
 
 ROOT = Path(__file__).parents[2]
 SCALE = float(os.environ.get("SCALE", "0.1"))
@@ -33,7 +33,7 @@ POLL = 0.3
 
 PROCESSES = multiprocessing.get_context("forkserver")
 """Each command is a process of its own, forked from one that has read the sources, which takes seconds."""
-PROCESSES.set_forkserver_preload(["pytest", "kubernetes.client", "harness.executors.kube.executor", "harness.cli"])
+PROCESSES.set_forkserver_preload(["pytest", "kubernetes.client", "harness.executors.kube.executor", "harness.cli.app"])
 
 AGAIN = (ExitCode.REFUSED, ExitCode.NEEDS_ATTENTION, ExitCode.INCONCLUSIVE)
 PATIENCE = 5

@@ -17,13 +17,13 @@ from support_cli import ovnswap
 from support_door import LabApi, LabJob, in_lab_time
 
 from harness.cluster import Database
-from harness.commands import operate
 from harness.executor import Reply
 from harness.executors.kube import executor, lease, ovsdb_commands, pod_exec, pod_log
 from harness.executors.kube.executor import KubernetesExecutor
 from harness.executors.kube.pod_exec import ExecResult, Verdict
 from harness.executors.sim.executor import SimulatedExecutor
-from harness.report.durations import UNKNOWN
+from harness.operations import apply as operate
+from harness.rehearsal.durations import UNKNOWN
 from harness.runner import Progress
 
 LEASE = "Lease", "kube-system", lease.NAME

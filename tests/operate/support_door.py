@@ -21,19 +21,19 @@ from typing import Any
 import pytest
 
 from fake_kube import resources
-from fake_kube.answers import Refusal
+from fake_kube.api_errors import Refusal
+from harness.addons.lab.clock import Times
+from harness.addons.lab.kube.objects import Objects
+from harness.addons.lab.kube.requests import Requests, Target, Wanted
+from harness.addons.lab.nodes.containers import Containers, NotRunning
+from harness.addons.lab.server.rbac import Access
+from harness.addons.lab.shell.interpreter import Call, Streams
 from harness.cluster import Database, Versions
 from harness.cluster.spec import ClusterSpec
-from harness.console.containers import Containers, NotRunning
-from harness.console.objects import Objects
-from harness.console.requests import Requests, Target, Wanted
-from harness.console.shell import Call, Streams
-from harness.console.times import Times
 from harness.executors.kube import api as kube_api
 from harness.executors.kube import discovery, executor, lease, node_directory, ovsdb_commands, pod_exec
 from harness.executors.kube.pod_exec import ExecResult, Verdict
 from harness.executors.sim.executor import SimulatedExecutor
-from harness.lab_api.access import Access
 
 USER = "operator@example.org"
 RECENT = Versions((1, 30), "v1.13.15", "3.1")

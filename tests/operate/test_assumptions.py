@@ -13,7 +13,7 @@ from support_cluster import Operators
 from harness.cluster import CENTRAL
 from harness.cluster.preflight import Check
 from harness.errors import ExitCode
-from harness.procedures.wanted import Wanted, make
+from harness.procedures.request import Wanted, make
 
 OLD, SPARE = "kube-ovn-control-plane3", "kube-ovn-control-plane4"
 REMOVE, ADD = Wanted("guarded", "remove", OLD), Wanted("guarded", "add", SPARE)

@@ -14,12 +14,12 @@ from support_views import A, B, C, D, E, healthy
 from harness.cluster import Versions, kube_objects, rollout_order
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.spec import ClusterSpec
-from harness.executors.cluster import Look
-from harness.executors.kube import big_cluster
+from harness.executors.base import Look
+from harness.executors.kube import list_cache as big_cluster
 from harness.executors.sim.executor import SimulatedExecutor
-from harness.procedures.wanted import Wanted, make
+from harness.procedures.request import Wanted, make
+from harness.procedures.steps import RestartOutdated, SetEnv
 from harness.runner import run
-from harness.steps import RestartOutdated, SetEnv
 
 NODE = "kube-ovn-control-plane"
 WORKER, NODES = f"{NODE}7", 8

@@ -13,12 +13,12 @@ import pytest
 from support_cluster import Operators
 from support_views import healthy
 
+from harness.cli.output import progress_console
 from harness.cluster import Database, health
-from harness.commands.control import Conditions, RunControl, gently
-from harness.commands.output import progress_console
 from harness.errors import ExitCode
+from harness.operations.stop_control import Conditions, RunControl, gently
 from harness.procedures import guarded
-from harness.report.live import LiveReporter
+from harness.report.run_live import LiveReporter
 
 OLD, SPARE = "kube-ovn-control-plane2", "kube-ovn-control-plane4"
 REPLACE = ("apply", "replace", OLD, "--with", SPARE, "--yes", "--no-writes")

@@ -14,13 +14,13 @@ from support_cluster import Operators
 from harness import executors
 from harness.cluster import DATABASES, Database
 from harness.cluster.spec import ClusterSpec
-from harness.commands.control import Conditions, RunControl
 from harness.errors import ExitCode, StepFailed
 from harness.executor import Reply
+from harness.operations.stop_control import Conditions, RunControl
 from harness.procedures import guarded
-from harness.report.outcome import client_lines
-from harness.runner import cluster_writes
-from harness.runner.cluster_writes import ClusterWrites
+from harness.report.run_outcome import client_lines
+from harness.runner import write_probe as cluster_writes
+from harness.runner.write_probe import ClusterWrites
 
 SPARE = "kube-ovn-control-plane4"
 REPLACE = ("apply", "replace", LEAVER, "--with", SPARE, "--yes")

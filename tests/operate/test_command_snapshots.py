@@ -22,9 +22,9 @@ from support_cli import LEAVER, PAGE, SIM, ovnswap
 from support_cluster import Operators
 from support_golden import check
 
-from harness.cli import COMMANDS, cli
+from harness.cli.app import COMMANDS, cli
+from harness.cli.options import run as run_options
 from harness.cluster.run_record import user
-from harness.commands import run_options
 
 FILES = ("pods.txt", "nb.txt", "sb.txt")
 REMOVE = ("remove", LEAVER)

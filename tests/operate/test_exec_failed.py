@@ -16,11 +16,11 @@ from support_door import lab  # noqa: F401
 from support_views import A, B, C, healthy
 
 from harness.cluster import DATABASES, Report
-from harness.diagnosis.conditions import access
 from harness.errors import ExitCode
 from harness.executors.kube import ovsdb_commands, pod_exec
 from harness.executors.kube.pod_exec import ExecResult, Verdict
 from harness.executors.sim.executor import SimulatedExecutor
+from harness.procedures.diagnosis.conditions import access
 
 ERROR = "exec: admission webhook NO-EXEC denied the request"
 DENIED = ExecResult(Verdict.NOT_STARTED, None, b"", b"", ERROR)

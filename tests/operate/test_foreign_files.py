@@ -13,8 +13,8 @@ from harness.cluster.preflight import WARN
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput
 from harness.executors.sim.executor import SimulatedExecutor
-from harness.procedures.wanted import Wanted, make
-from harness.procedures.ways_out import diagnose
+from harness.procedures.remedies import diagnose
+from harness.procedures.request import Wanted, make
 from harness.runner.runner import run
 
 A, B, C, D = (f"kube-ovn-control-plane{number}" for number in ("", 2, 3, 4))

@@ -10,7 +10,7 @@ from support_steps import number
 
 from harness.cluster import Database, health
 from harness.errors import ExitCode
-from harness.procedures.wanted import Wanted, make
+from harness.procedures.request import Wanted, make
 from harness.runner import Runner
 
 REMOVE = ("guide", "remove", LEAVER)

@@ -14,7 +14,7 @@ from harness import executors
 from harness.cluster import health
 from harness.cluster.spec import ClusterSpec
 from harness.errors import ExitCode
-from harness.rehearsal.beginnings import begin
+from harness.rehearsal.faults.initial import begin
 
 SECOND, THIRD = "kube-ovn-control-plane2", "kube-ovn-control-plane3"
 RECOVER = ("recover", "--gone", SECOND, "--gone", THIRD)

@@ -25,11 +25,11 @@ from harness.executors.kube.api import Failure
 from harness.executors.kube.executor import KubernetesExecutor
 from harness.executors.sim.executor import SimulatedExecutor
 from harness.procedures.plan import Plan
-from harness.procedures.wanted import Wanted, make
-from harness.procedures.ways_out import diagnose
+from harness.procedures.remedies import diagnose
+from harness.procedures.request import Wanted, make
+from harness.procedures.steps import Remove, ResumeRollout, RollNextPod, Scale
 from harness.runner import Progress, run
 from harness.runner.session import JudgedSession
-from harness.steps import Remove, ResumeRollout, RollNextPod, Scale
 
 NODES = [f"kube-ovn-control-plane{number}" for number in ("", 2, 3, 4)]
 

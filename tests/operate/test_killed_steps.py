@@ -19,14 +19,14 @@ import pytest
 from killed_runs import AGAIN, PATIENCE, Run, Typist, said, show_logs
 
 from harness import executors
+from harness.addons.lab.kube.requests import Asked
+from harness.addons.lab.server.app import ApiServer
+from harness.addons.lab.shell.interpreter import Shell, Streams
 from harness.cluster import CENTRAL, DATABASES, Database, health
 from harness.cluster.spec import ClusterSpec
-from harness.console.requests import Asked
-from harness.console.shell import Shell, Streams
 from harness.errors import ExitCode, NothingToDo
 from harness.executor import LabExecutor
-from harness.lab_api.server import ApiServer
-from harness.procedures.wanted import Wanted, make
+from harness.procedures.request import Wanted, make
 from harness.runner.runner import TAKEN_ON
 
 pytestmark = [

@@ -27,9 +27,10 @@ from test_rare_answers import edited, failing, once
 from harness.cluster import CENTRAL, DATABASES
 from harness.errors import BadInput, Inconclusive, Locked, OvnswapError, Refused, StepFailed
 from harness.executor import Reply, WaitTimeout
-from harness.executors.cluster import Look
+from harness.executors.base import Look
 from harness.executors.kube import api as kube_api
-from harness.executors.kube import big_cluster, discovery, lease, node_directory, ovsdb_commands, permissions, pod_exec
+from harness.executors.kube import discovery, lease, node_directory, ovsdb_commands, permissions, pod_exec
+from harness.executors.kube import list_cache as big_cluster
 from harness.executors.kube.api import Failure
 from harness.executors.kube.pod_exec import ExecResult, Place, Verdict
 

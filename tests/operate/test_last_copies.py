@@ -22,15 +22,15 @@ from harness.cluster import CENTRAL, Database, health
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput, NothingToDo, OvnswapError, Refused, StepFailed
-from harness.procedures import lookup
 from harness.procedures.plan import Plan
-from harness.procedures.wanted import Wanted, make
-from harness.procedures.ways_out import diagnose
-from harness.report.judging import judge, settle
-from harness.report.script import calls, functions, settings
+from harness.procedures.planning import lookup
+from harness.procedures.remedies import diagnose
+from harness.procedures.request import Wanted, make
+from harness.procedures.steps import AwaitInOrder, AwaitVoter, SetAside
+from harness.report.plan_script import calls, functions, settings
+from harness.runner.end_check import judge, settle
 from harness.runner.runner import run
 from harness.runner.session import JudgedSession
-from harness.steps import AwaitInOrder, AwaitVoter, SetAside
 from harness.tape import Tape
 
 A, B, C = (f"kube-ovn-control-plane{number}" for number in ("", 2, 3))

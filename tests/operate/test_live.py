@@ -13,11 +13,11 @@ from support_messages import labeled, mentions, numbers_in
 from support_steps import number
 
 from harness import executors
+from harness.cli.output import say
 from harness.cluster.spec import ClusterSpec
-from harness.commands.control import Conditions, RunControl
-from harness.commands.output import say
-from harness.procedures.wanted import Wanted, make
-from harness.report.live import LiveReporter
+from harness.operations.stop_control import Conditions, RunControl
+from harness.procedures.request import Wanted, make
+from harness.report.run_live import LiveReporter
 from harness.runner import Progress
 
 

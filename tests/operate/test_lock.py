@@ -10,11 +10,11 @@ import pytest
 from support_door import LabApi, lab, real  # noqa: F401
 
 from harness.cluster import CENTRAL
-from harness.commands import operate
 from harness.errors import BadInput, ExitCode, Locked, StepFailed
 from harness.executors.kube import lease
 from harness.executors.kube.api import Failure
 from harness.executors.kube.executor import KubernetesExecutor
+from harness.operations import apply as operate
 
 
 @pytest.fixture

@@ -17,9 +17,9 @@ from harness.cluster.spec import ClusterSpec
 from harness.executor import Executor
 from harness.executors.sim.executor import SimulatedExecutor
 from harness.procedures.plan import Plan
+from harness.procedures.request import Wanted, make
 from harness.procedures.restore import restore
-from harness.procedures.wanted import Wanted, make
-from harness.rehearsal.beginnings import begin
+from harness.rehearsal.faults.initial import begin
 from harness.runner import run
 from harness.tape import Tape
 

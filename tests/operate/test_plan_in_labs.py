@@ -11,13 +11,13 @@ from pathlib import Path
 import pytest
 
 from harness import executors
+from harness.addons.pasted import cluster_spec as twin
+from harness.addons.pasted.reader import Text, read_cluster
+from harness.cli.options.values import ClusterOptions
 from harness.cluster.spec import ClusterSpec
-from harness.commands import twin
-from harness.commands.option_values import ClusterOptions
-from harness.evidence import Text, read_cluster
 from harness.executor import LabExecutor
-from harness.procedures.binding import Binding
-from harness.procedures.wanted import Wanted, make
+from harness.procedures.planning.fingerprint import Binding
+from harness.procedures.request import Wanted, make
 
 CLUSTER = Path(__file__).parents[1] / "transcripts" / "clusters" / "version-1.txt"
 OTHER = {r"172\.18\.0\.": "10.20.30.", "26b37dad": "a1b27dad", r"26b3\b": "a1b2", "646e": "1c4d", "cf4b": "77aa"}

@@ -23,16 +23,16 @@ from support_door import RECENT, through_the_door
 from harness.cluster import CENTRAL, DATABASES, Database, health
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.spec import ClusterSpec
-from harness.commands import operate
 from harness.errors import NothingToDo
 from harness.executors.kube import lease
 from harness.executors.kube.api import Failure
 from harness.executors.kube.executor import KubernetesExecutor
 from harness.executors.sim.executor import SimulatedExecutor
-from harness.procedures.wanted import Wanted, make
+from harness.operations import apply as operate
+from harness.procedures.request import Wanted, make
+from harness.procedures.steps import ResumeRollout, RollNextPod
 from harness.runner import Progress
 from harness.runner.session import JudgedSession
-from harness.steps import ResumeRollout, RollNextPod
 
 NODE = "kube-ovn-control-plane"
 CHANGES = ((3, "add", f"{NODE}4", ""), (3, "replace", f"{NODE}3", f"{NODE}4"), (4, "remove", f"{NODE}4", ""))

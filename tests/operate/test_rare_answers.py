@@ -18,14 +18,15 @@ from harness.cluster.client_history import Write
 from harness.cluster.run_record import RunRecord
 from harness.errors import StepFailed
 from harness.executor import Reply
-from harness.executors.cluster import Changer, is_rolling
+from harness.executors.base import Changer, is_rolling
 from harness.executors.kube import lease, pod_exec
 from harness.executors.kube.api import Failure
-from harness.runner import cluster_writes, journal
-from harness.runner.cluster_writes import ClusterWrites, Waits
-from harness.steps import ClearFiles, ConfirmEnd, MoveMonitor, Remove, RollNextPod, Scale, StopCentral
-from harness.steps.base import MONITOR
-from harness.steps.foreseen import with_central, with_workload
+from harness.procedures.steps import ClearFiles, ConfirmEnd, MoveMonitor, Remove, RollNextPod, Scale, StopCentral
+from harness.procedures.steps.base import MONITOR
+from harness.procedures.steps.projection import with_central, with_workload
+from harness.runner import journal
+from harness.runner import write_probe as cluster_writes
+from harness.runner.write_probe import ClusterWrites, Waits
 
 NB, SB = Database.NB, Database.SB
 THIRD, SPARE = "kube-ovn-control-plane3", "kube-ovn-control-plane4"
@@ -120,7 +121,7 @@ def test_of_two_ids_at_one_address_the_listed_one_is_kicked(lab) -> None:
 
 def test_the_files_of_a_node_that_was_deleted_are_left_with_a_note(lab, monkeypatch) -> None:
     monkeypatch.setattr(lab, "files", lambda node: NodeFiles(node, None))
-    monkeypatch.setattr("harness.steps.nodes.BOOTS_WITHIN", 1.0)
+    monkeypatch.setattr("harness.procedures.steps.nodes.BOOTS_WITHIN", 1.0)
     assert mentions(
         ClearFiles("gone", "10.0.0.9", "/etc/origin/ovn").act(lab, lab.view()).text, "gone", "/etc/origin/ovn"
     )

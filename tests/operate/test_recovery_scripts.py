@@ -11,9 +11,9 @@ from truth.test_script import run
 
 from harness.cluster import DATABASES, Versions, health
 from harness.cluster.spec import ClusterSpec
-from harness.procedures.wanted import Wanted, make
-from harness.rehearsal.beginnings import begin
-from harness.report.script import script
+from harness.procedures.request import Wanted, make
+from harness.rehearsal.faults.initial import begin
+from harness.report.plan_script import script
 from harness.tape import Tape
 
 FIRST, SECOND, THIRD = "kube-ovn-control-plane", "kube-ovn-control-plane2", "kube-ovn-control-plane3"

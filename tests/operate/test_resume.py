@@ -11,17 +11,17 @@ from support_cli import complaint, ovnswap
 from support_cluster import Operators
 from support_messages import mentions, numbers_in
 
+from harness.cli.commands.abort import RESTS
 from harness.cluster import CENTRAL, Database, health, rollout_order
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.run_record import RunRecord, dump, load
-from harness.commands import operate
-from harness.commands.abort import RESTS
-from harness.commands.past_runs import reverse, ways_on
 from harness.errors import BadInput, ExitCode, OvnswapError
 from harness.executor import Reply
-from harness.procedures.wanted import Wanted, make
-from harness.report.durations import UNKNOWN, durations
-from harness.runner.cluster_writes import ClusterWrites
+from harness.operations import apply as operate
+from harness.operations.history import reverse, ways_on
+from harness.procedures.request import Wanted, make
+from harness.rehearsal.durations import UNKNOWN, durations
+from harness.runner.write_probe import ClusterWrites
 
 FIRST, OLD, THIRD, SPARE = (f"kube-ovn-control-plane{number}" for number in ("", 2, 3, 4))
 REPLACE = ("apply", "replace", OLD, "--with", SPARE, "--yes")

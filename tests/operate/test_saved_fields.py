@@ -7,7 +7,7 @@ from support_cluster import Operators
 
 from harness.cluster import CENTRAL, saved_fields
 from harness.errors import ExitCode
-from harness.steps import SetMinReadySeconds
+from harness.procedures.steps import SetMinReadySeconds
 
 OLD, SPARE = "kube-ovn-control-plane2", "kube-ovn-control-plane4"
 REPLACE = ("apply", "replace", OLD, "--with", SPARE, "--yes", "--no-writes")

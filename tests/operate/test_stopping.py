@@ -14,10 +14,10 @@ from support_messages import labeled, mentions, numbers_in
 from support_steps import titles_of
 
 from harness.cluster import health
-from harness.commands import operate
-from harness.commands.control import Conditions, RunControl
 from harness.errors import ExitCode
-from harness.procedures.wanted import Wanted, make
+from harness.operations import apply as operate
+from harness.operations.stop_control import Conditions, RunControl
+from harness.procedures.request import Wanted, make
 
 SPARE = "kube-ovn-control-plane4"
 REPLACE = ("apply", "replace", LEAVER, "--with", SPARE)

@@ -10,9 +10,9 @@ import pytest
 from support_cli import LEAVER, ovnswap
 
 from harness import executors
+from harness.addons.lab.server.app import NAME, ApiServer
 from harness.cluster.spec import ClusterSpec
 from harness.errors import ExitCode
-from harness.lab_api.server import NAME, ApiServer
 
 SPARE = "kube-ovn-control-plane4"
 REPLACE = ("apply", "replace", LEAVER, "--with", SPARE)

@@ -16,9 +16,9 @@ from harness.cluster import CENTRAL, DATABASES, Database, health
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.run_record import RunRecord, put
 from harness.cluster.spec import ClusterSpec
-from harness.procedures.wanted import Wanted, make
+from harness.procedures.request import Wanted, make
+from harness.procedures.steps import AwaitVoter, Remove
 from harness.runner.runner import run
-from harness.steps import AwaitVoter, Remove
 
 A, B, C, D = (f"kube-ovn-control-plane{number}" for number in ("", 2, 3, 4))
 

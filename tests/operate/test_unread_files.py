@@ -10,13 +10,13 @@ from support_cluster import Operators
 from support_door import through_the_door
 
 from harness import executors
+from harness.addons.lab.nodes.containers import Containers
 from harness.cluster import Database, Versions
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.file_problem import FileState
 from harness.cluster.spec import ClusterSpec
-from harness.console.containers import Containers
 from harness.errors import ExitCode, StepFailed
-from harness.steps import ClearFiles
+from harness.procedures.steps import ClearFiles
 
 A, B, C, D = (f"kube-ovn-control-plane{number}" for number in ("", 2, 3, 4))
 NB = Database.NB

@@ -14,7 +14,7 @@ from harness.cluster import CENTRAL, Database, health, nb_leader
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.spec import CHART_V2_VERSION_COMPATIBILITY, TODAY, ClusterSpec
 from harness.errors import ExitCode
-from harness.steps import RollNextPod
+from harness.procedures.steps import RollNextPod
 
 SPEC = ClusterSpec(spares=1, versions=TODAY, version_compatibility=CHART_V2_VERSION_COMPATIBILITY)
 LEADER, SECOND, THIRD, SPARE = SPEC.node_names()

@@ -9,17 +9,17 @@ import pytest
 from support_cli import ovnswap
 from support_messages import labeled, mentions, numbers_in
 
-from harness.gate.gate import Settings
-from harness.gate.subject import ours
+from harness.addons.gate.engine import Settings
+from harness.addons.gate.mutation import clusters, runs, scoring
+from harness.addons.gate.mutation.runs import EQUIVALENT, LINT, LIVES, MONITOR, RUN, MutantResult
+from harness.addons.gate.mutation.scoring import Score, equivalent
+from harness.addons.gate.report.mutants import mutants_data, mutants_lines
+from harness.addons.gate.subject import ours
 from harness.invariants.procedure import FilesAfterRemoval
-from harness.mutation import clusters, runs, scoring
-from harness.mutation.runs import EQUIVALENT, LINT, LIVES, MONITOR, RUN, MutantResult
-from harness.mutation.scoring import Score, equivalent
 from harness.procedures import mutations
 from harness.rehearsal import single_run
 from harness.rehearsal.case import Case, PlannedFault
 from harness.rehearsal.single_run import Verdict
-from harness.report.gate_mutants import mutants_data, mutants_lines
 
 LEAVER = "kube-ovn-control-plane3"
 HIDDEN = {"unchecked", "unawaited", "leader-only", "twice", "later", "reversed"}

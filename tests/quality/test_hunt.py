@@ -8,13 +8,13 @@ from __future__ import annotations
 import pytest
 
 from bench import hunt
+from harness.addons.model_checker.checker import GATED, OVSDB, Certificate, Violation, explore
+from harness.addons.model_checker.model import Bounds, Property
 from harness.cluster import Database
 from harness.invariants.validity import meant
-from harness.proof.checker import GATED, OVSDB, Certificate, Violation, explore
-from harness.proof.model import Bounds, Property
+from harness.rehearsal import determinism
 from harness.rehearsal.case import Case, Position
-from harness.search import determinism
-from harness.search.shrink import Shrunk
+from harness.rehearsal.search.shrink import Shrunk
 from harness.tape import Source
 
 pytestmark = pytest.mark.sampled("searches", 6)

@@ -12,11 +12,11 @@ import pytest
 
 from ci import mutant_records
 from ci.mutant_records import DOCUMENTED, GUARDED, Record, page_words, percent, words
-from harness.gate.subject import ours
-from harness.mutation import clusters, scoring
-from harness.mutation import runs as mutant_runs
-from harness.mutation.clusters import MutantCluster
-from harness.mutation.runs import EQUIVALENT, LINT, LIVES, MONITOR, RUN, MutantResult
+from harness.addons.gate.mutation import clusters, scoring
+from harness.addons.gate.mutation import runs as mutant_runs
+from harness.addons.gate.mutation.clusters import MutantCluster
+from harness.addons.gate.mutation.runs import EQUIVALENT, LINT, LIVES, MONITOR, RUN, MutantResult
+from harness.addons.gate.subject import ours
 from harness.procedures import mutations
 
 ROOT = Path(__file__).parents[2]

@@ -11,11 +11,11 @@ from dataclasses import replace
 
 import pytest
 
+from harness.addons.gate.mutation import runs
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput
-from harness.mutation import runs
 from harness.procedures import mutations
-from harness.procedures.wanted import Wanted, make
+from harness.procedures.request import Wanted, make
 from harness.rehearsal import single_run
 from harness.rehearsal.case import Case
 from harness.rehearsal.lab_setup import opened

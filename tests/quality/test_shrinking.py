@@ -7,10 +7,10 @@ from dataclasses import replace
 import pytest
 
 from harness.cluster.spec import ClusterSpec
-from harness.procedures.wanted import Wanted
-from harness.rehearsal import single_run
+from harness.procedures.request import Wanted
+from harness.rehearsal import determinism, single_run
 from harness.rehearsal.case import Case, PlannedFault
-from harness.search import determinism, shrink
+from harness.rehearsal.search import shrink
 from harness.tape import Source
 
 pytestmark = pytest.mark.sampled("searches", 6)

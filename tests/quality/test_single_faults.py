@@ -12,12 +12,13 @@ from collections.abc import Sequence
 import pytest
 
 from harness.cluster.spec import ClusterSpec
-from harness.procedures.wanted import Wanted
-from harness.rehearsal import fault_catalogue, single_run
+from harness.procedures.request import Wanted
+from harness.rehearsal import single_run
 from harness.rehearsal.case import Case
 from harness.rehearsal.control_run import Controls
+from harness.rehearsal.faults import catalogue as fault_catalogue
+from harness.rehearsal.search import single_faults
 from harness.rehearsal.single_run import Verdict
-from harness.search import single_faults
 
 pytestmark = pytest.mark.ovn(backends=["sim"])
 

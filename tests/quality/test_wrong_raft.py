@@ -13,12 +13,12 @@ import pytest
 
 from bench import hunt
 from harness.cluster.spec import ClusterSpec
-from harness.procedures.wanted import Wanted
-from harness.rehearsal import single_run
+from harness.procedures.request import Wanted
+from harness.rehearsal import determinism, single_run
 from harness.rehearsal.case import Case
+from harness.rehearsal.search import shrink
 from harness.rehearsal.single_run import RunSummary
 from harness.rehearsal.statistics import broken_by
-from harness.search import determinism, shrink
 from harness.tape import Source
 from tests.quality import wrong_rules as wrong
 

@@ -5,13 +5,13 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import dataclass, field, replace
 
+from harness.addons.pasted.reader import KnownCluster, read_cluster
 from harness.cluster.preflight import Check
 from harness.errors import BadInput, NothingToDo
-from harness.evidence import KnownCluster, read_cluster
 from harness.procedures.plan import Plan
-from harness.procedures.wanted import Wanted, make
-from harness.procedures.ways_out import diagnose
-from harness.report.overview import overview
+from harness.procedures.remedies import diagnose
+from harness.procedures.request import Wanted, make
+from harness.report.status import overview
 
 from .conditions import Wrong, members, needs, spares
 from .pasting import Pasted, look, paste

@@ -15,7 +15,7 @@ from harness.cluster import CENTRAL, DATABASES, Database, health
 from harness.cluster.addresses import host_of, join_list
 from harness.cluster.faults import Fault, FaultKind
 from harness.executors.sim.machine import Machine
-from harness.steps import CONTROLLER
+from harness.procedures.steps import CONTROLLER
 
 from .draw import Draw
 from .lab import Lab

@@ -15,14 +15,14 @@ from typing import NamedTuple
 import yaml
 from support_kube_commands import Kubectl as Controllers
 
-from harness.console.changes import Changes
-from harness.console.kubectl import GAP, written
-from harness.console.prompt import Prompt, finish
-from harness.console.shell import Endless, Streams, Unknown, nothing
-from harness.console.times import Over, PlayedTimes
+from harness.addons.cmdline import kubectl_options as kubectl
+from harness.addons.lab.change_log import Changes
+from harness.addons.lab.clock import Over, PlayedTimes
+from harness.addons.lab.kubectl import GAP, written
+from harness.addons.lab.operator_shell import Prompt, finish
+from harness.addons.lab.shell.interpreter import Endless, Streams, Unknown, nothing
 from harness.errors import StepFailed
-from harness.report.typed import PLACING
-from harness.shell import kubectl
+from harness.report.plan_commands import PLACING
 
 from .lab import Lab
 

@@ -14,10 +14,10 @@ from itertools import pairwise
 from harness.cluster.faults import PROPERTIES, Fault, FaultKind
 from harness.cluster.preflight import Check
 from harness.errors import BadInput, NothingToDo
-from harness.procedures.wanted import Wanted, make
-from harness.procedures.ways_out import diagnose
+from harness.procedures.remedies import diagnose
+from harness.procedures.request import Wanted, make
+from harness.procedures.steps import RollNextPod
 from harness.runner import Runner
-from harness.steps import RollNextPod
 
 from .conditions import spares
 from .console import Answer, on_node, typed

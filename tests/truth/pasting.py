@@ -8,9 +8,9 @@ import time
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 
+from harness.addons.pasted.reader import Text
 from harness.cluster import DATABASES, Database
-from harness.evidence import Text
-from harness.steps.kubectl_ko import labelled_pod
+from harness.procedures.steps.kubectl_ko import labelled_pod
 
 from .conditions import members
 from .console import BEGAN, typed

@@ -13,8 +13,8 @@ from harness.cluster.faults import PROPERTIES, Fault, FaultKind
 from harness.cluster.spec import ClusterSpec
 from harness.errors import OvnswapError
 from harness.executor import WaitTimeout
-from harness.procedures.wanted import Wanted, make
-from harness.rehearsal.fault_catalogue import FAULTS
+from harness.procedures.request import Wanted, make
+from harness.rehearsal.faults.catalogue import FAULTS
 from harness.runner import Runner
 from harness.tape import Tape
 

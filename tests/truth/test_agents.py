@@ -7,7 +7,7 @@ import pytest
 from harness.cluster import Versions
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.spec import ClusterSpec
-from harness.steps.clients import AwaitClients, RestartOutdated
+from harness.procedures.steps.clients import AwaitClients, RestartOutdated
 from harness.tape import Tape
 
 from .console import typed

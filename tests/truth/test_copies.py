@@ -16,8 +16,8 @@ from harness.cluster.spec import ClusterSpec
 from harness.errors import OvnswapError
 from harness.executors.sim import database_files
 from harness.procedures.plan import Plan
-from harness.procedures.wanted import Wanted, make
-from harness.steps import Backup, ClearFiles, FoundCluster, SetAside
+from harness.procedures.request import Wanted, make
+from harness.procedures.steps import Backup, ClearFiles, FoundCluster, SetAside
 
 from .draw import Draw
 

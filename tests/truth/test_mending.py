@@ -9,8 +9,8 @@ from support_steps import hit
 
 from harness.cluster.spec import ClusterSpec
 from harness.procedures import guarded
-from harness.procedures.wanted import Wanted
-from harness.procedures.ways_out import plan_for
+from harness.procedures.remedies import plan_for
+from harness.procedures.request import Wanted
 from harness.rehearsal.case import Case
 from harness.rehearsal.lab_setup import opened
 from harness.rehearsal.single_run import RehearsalRun

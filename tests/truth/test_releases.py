@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import pytest
 
+from harness.addons.pasted.reader import Text, read_cluster
 from harness.cluster import DATABASES, Fact, Versions, health
 from harness.cluster.spec import ClusterSpec
-from harness.evidence import Text, read_cluster
-from harness.procedures.wanted import Wanted, make
+from harness.procedures.request import Wanted, make
 from harness.tape import Tape
 
 from .console import typed

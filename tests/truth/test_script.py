@@ -15,10 +15,10 @@ from harness.cluster import DATABASES, ClusterView, Database, Versions, health, 
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.run_record import RunRecord
 from harness.cluster.spec import ClusterSpec
-from harness.commands.past_runs import change_on
 from harness.executors.kube import lease
-from harness.procedures.wanted import Wanted, make
-from harness.report.script import functions, script
+from harness.operations.history import change_on
+from harness.procedures.request import Wanted, make
+from harness.report.plan_script import functions, script
 from harness.tape import Tape
 
 from . import terminal

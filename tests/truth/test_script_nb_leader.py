@@ -8,8 +8,8 @@ import pytest
 
 from harness.cluster import CENTRAL, Database
 from harness.cluster.spec import CHART_V2_VERSION_COMPATIBILITY, TODAY, ClusterSpec
-from harness.procedures.wanted import Wanted, make
-from harness.report.script import script
+from harness.procedures.request import Wanted, make
+from harness.report.plan_script import script
 from harness.tape import Tape
 
 from .lab import Lab

@@ -11,7 +11,7 @@ import re
 
 import pytest
 
-from harness import diagnosis
+from harness.procedures import diagnosis
 
 from .answers import answer
 from .console import typed

@@ -14,7 +14,7 @@ from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.health import majority
 from harness.errors import OvnswapError
 from harness.executor import WaitTimeout
-from harness.procedures.wanted import Wanted, make
+from harness.procedures.request import Wanted, make
 from harness.runner import Runner
 
 from .world import World

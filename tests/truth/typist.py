@@ -15,9 +15,9 @@ from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, health, r
 from harness.cluster.addresses import host_of
 from harness.cluster.health import majority
 from harness.procedures.plan import Plan
-from harness.report.typed import CommandLine, typed_steps
-from harness.steps import AwaitInOrder, Remove, RollNextPod, Step
-from harness.steps.leadership import leader_hosts
+from harness.procedures.steps import AwaitInOrder, Remove, RollNextPod, Step
+from harness.procedures.steps.leadership import leader_hosts
+from harness.report.plan_commands import CommandLine, typed_steps
 
 from .console import Endless, Unknown, on_node, typed
 from .lab import Lab

@@ -13,21 +13,22 @@ import pytest
 from click.testing import CliRunner
 from support_door import BEGAN, LabApi, LabJob
 
-from harness.cli import cli
+from harness.cli.app import cli
+from harness.cli.commands import plan as plan_command
+from harness.cli.options import run as run_options
 from harness.cluster import CENTRAL, DATABASES, Report, health, run_record
 from harness.cluster.addresses import split_list
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.spec import ClusterSpec
-from harness.commands import operate, run_options
-from harness.commands import plan as plan_command
 from harness.executors import kube
 from harness.executors.kube import discovery, lease, node_directory, ovsdb_commands, pod_exec
 from harness.executors.kube import executor as kube_executor
 from harness.executors.sim import client as sim_client
 from harness.executors.sim import database_files
 from harness.executors.sim import northd as sim_northd
-from harness.report.durations import UNKNOWN
-from harness.steps.kubectl_ko import labelled_pod
+from harness.operations import apply as operate
+from harness.procedures.steps.kubectl_ko import labelled_pod
+from harness.rehearsal.durations import UNKNOWN
 from harness.tape import Tape
 
 from .lab import Lab

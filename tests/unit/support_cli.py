@@ -14,8 +14,8 @@ from weakref import WeakKeyDictionary
 
 from click.testing import CliRunner, Result
 
-import harness.cli
-from harness.cli import cli
+import harness.cli.app
+from harness.cli.app import cli
 from harness.errors import OvnswapError
 
 ROOT = Path(__file__).parents[2]
@@ -32,7 +32,7 @@ _ERRORS: WeakKeyDictionary[Result, BaseException] = WeakKeyDictionary()
 
 def ovnswap(*arguments: str, stdin: str = "", env: dict[str, str] | None = None) -> Result:
     """Run it here. No traceback and no half line may reach the user, whatever the outcome."""
-    with mock.patch.object(harness.cli, "_ended", wraps=harness.cli._ended) as ended:
+    with mock.patch.object(harness.cli.app, "_ended", wraps=harness.cli.app._ended) as ended:
         result = CliRunner(env=env).invoke(cli, arguments, input=stdin)
     if ended.called:
         _ERRORS[result] = ended.call_args.args[0]
@@ -71,7 +71,7 @@ def process(*arguments: str, state: Path, **options: object) -> subprocess.Popen
     """Run it in a process of its own; its journals go below ``state``."""
     env = {**os.environ, "PYTHONPATH": str(ROOT), "XDG_STATE_HOME": str(state), **options.pop("env", {})}  # type: ignore[dict-item]
     pipes = {"stdin": subprocess.DEVNULL, "stdout": subprocess.PIPE, "stderr": subprocess.PIPE, **options}
-    command = [*HEEDS_SIGNALS, sys.executable, "-m", "harness.cli", *arguments]
+    command = [*HEEDS_SIGNALS, sys.executable, "-m", "harness.cli.app", *arguments]
     return subprocess.Popen(command, text=True, env=env, cwd=ROOT, **pipes)  # type: ignore[call-overload]
 
 

@@ -7,7 +7,7 @@ from pathlib import Path
 
 from harness.cluster import ClusterView
 from harness.procedures.plan import Plan
-from harness.report.typed import typed_lines
+from harness.report.plan_commands import typed_lines
 
 TRANSCRIPTS = Path(__file__).parents[1] / "transcripts"
 REWRITE = os.environ.get("OVN_REWRITE") == "1"

@@ -10,10 +10,10 @@ from functools import cache
 
 from support_cli import ovnswap
 
-from harness.procedures.wanted import make
+from harness.procedures.request import make
+from harness.procedures.steps import from_dict
 from harness.rehearsal.case import Case, PlannedFault
 from harness.rehearsal.lab_setup import opened
-from harness.steps import from_dict
 
 
 def number(titles: Sequence[str], words: str) -> int:

@@ -15,8 +15,8 @@ from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.spec import EXAMPLE_VERSIONS, ClusterSpec
 from harness.executors.sim.executor import SimulatedExecutor
 from harness.procedures.plan import Plan
+from harness.procedures.steps import CONTROLLER, RollNextPod
 from harness.runner import Runner, RunResult
-from harness.steps import CONTROLLER, RollNextPod
 
 Planner = Callable[[ClusterView], Plan]
 CHANGES = ("kick", "move_leadership", "backup", "label_node", "annotate_pod", "scale", "set_env", "patch_rollout")

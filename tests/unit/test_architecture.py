@@ -1,4 +1,4 @@
-"""Who may know whom, and what keeps runs repeatable, checked over the source of every module.
+"""Source rules that import-linter cannot express: determinism, printing, module cycles and imports in scenarios.
 
 Each rule is a function from a module's syntax tree to complaints; the tests below plant a violation of each, so that a
 rule that sees nothing is noticed.
@@ -20,17 +20,10 @@ import pytest
 ROOT = Path(__file__).parents[2]
 FAKES = ("fake_raft", "fake_kube")
 PACKAGES = ("harness", *FAKES, "scenarios")
-MAY_IMPORT_FAKES = (
-    *("harness.executors.sim", "harness.executors.ovsdb", "harness.executors.fake_kubernetes"),
-    "harness.executors.container_runtime",
-    *("harness.console", "harness.lab_api"),  # show the simulated Kubernetes to kubectl
-)
-NEVER_IMPORT_EXECUTORS = ("scenarios", "harness.procedures", "harness.steps", "harness.invariants")
-CLUSTER_LIBRARIES = ("kubernetes", "pytest_kind", "docker")
-MAY_IMPORT_CLUSTER_LIBRARIES = ("harness.executors.kube", "harness.executors.kind")
-MAY_PRINT = ("harness.cli", "harness.commands.output", "harness.pytest_plugin")
+NEVER_IMPORT_EXECUTORS = ("scenarios", "harness.procedures", "harness.procedures.steps", "harness.invariants")
+MAY_PRINT = ("harness.cli.app", "harness.cli.output", "harness.pytest_plugin")
 MAY_PRINT += ("harness.procedures.python_procedure",)  # Redirects the output of user code to stderr.
-MAY_USE_RANDOM = ("harness.tape", "harness.lab_api.inside")  # what is inside seeds it for programs of others
+MAY_USE_RANDOM = ("harness.tape", "harness.addons.lab.inside")  # what is inside seeds it for programs of others
 IMPURE_MODULES = (
     *("asyncio", "logging", "multiprocessing", "os", "random", "secrets", "select", "selectors", "signal", "socket"),
     *("subprocess", "tempfile", "threading", "time"),
@@ -89,27 +82,11 @@ def fakes_are_alone(module: str, tree: ast.Module) -> Iterator[tuple[int, str]]:
                 yield line, f"imports {name}"
 
 
-def few_know_the_fakes(module: str, tree: ast.Module) -> Iterator[tuple[int, str]]:
-    """Only the executors that run on them import fake_raft and fake_kube."""
-    if not within(module, FAKES + MAY_IMPORT_FAKES):
-        for line, name in imports(module, tree):
-            if within(name, FAKES):
-                yield line, f"imports {name}"
-
-
 def content_knows_no_executor(module: str, tree: ast.Module) -> Iterator[tuple[int, str]]:
-    """A scenario, a procedure, a step and an invariant never import an executor."""
+    """A scenario, a procedure, a step and an invariant never import an executor or a model."""
     if within(module, NEVER_IMPORT_EXECUTORS):
         for line, name in imports(module, tree):
-            if within(name, ("harness.executors",)):
-                yield line, f"imports {name}"
-
-
-def cluster_libraries_stay_in_their_executors(module: str, tree: ast.Module) -> Iterator[tuple[int, str]]:
-    """kubernetes, pytest-kind and docker are imported by the executors that need them, so that sim installs light."""
-    if not within(module, MAY_IMPORT_CLUSTER_LIBRARIES):
-        for line, name in imports(module, tree):
-            if within(name, CLUSTER_LIBRARIES):
+            if within(name, ("harness.executors", *FAKES)):
                 yield line, f"imports {name}"
 
 
@@ -199,9 +176,7 @@ def is_set(node: ast.expr, known: frozenset[str]) -> bool:
 
 RULES: tuple[Rule, ...] = (
     fakes_are_alone,
-    few_know_the_fakes,
     content_knows_no_executor,
-    cluster_libraries_stay_in_their_executors,
     nothing_below_prints,
     one_source_of_chance,
     fakes_are_pure,
@@ -233,32 +208,7 @@ def test_every_module_keeps_the_rule(rule: Rule) -> None:
     assert not complaints, "\n".join([rule.__doc__ or "", *complaints])
 
 
-# -- the order of rooms ----------------------------------------------------------------------------------------------
-
-FLOORS = (
-    ("harness.cli", "harness.__main__", "harness.pytest_plugin", "harness.scenario", "harness.strategies"),
-    ("harness.commands", "harness.lab", "harness.lab_api"),
-    ("harness.report",),
-    ("harness.mutation",),
-    ("harness.gate",),
-    ("harness.search",),
-    ("harness.rehearsal",),
-    ("harness.lint",),
-    ("harness.runner",),
-    ("harness.runbook",),
-    ("harness.console",),
-    ("harness.executors",),
-    ("harness.invariants",),
-    ("harness.procedures",),
-    ("harness.diagnosis",),
-    ("harness.evidence", "harness.collect"),
-    ("harness.steps",),
-    ("harness.executor",),
-    ("harness.cluster",),
-    ("harness.tape", "harness.proof", "harness.errors", "harness.shell", "harness.util"),
-    FAKES,
-)
-"""Rooms from the top down: a module imports what is on its own floor or below."""
+# -- import cycles ---------------------------------------------------------------------------------------------------
 
 CIRCLES = {
     ("fake_raft.membership", "fake_raft.replication"),
@@ -281,12 +231,6 @@ def graph() -> Graph:
     return found
 
 
-def floor(module: str) -> int:
-    """The number of the floor, from the top, whose name for ``module`` is the most exact."""
-    names = [(len(room), number) for number, rooms in enumerate(FLOORS) for room in rooms if within(module, (room,))]
-    return max(names)[1]
-
-
 def reachable(start: str, known: Graph) -> set[str]:
     found: set[str] = set()
     waiting = [start]
@@ -305,11 +249,6 @@ def circles(known: Graph) -> set[tuple[str, ...]]:
         for module in known
         if module in after[module]
     }
-
-
-def test_rooms_import_downwards() -> None:
-    upwards = {(module, name) for module, names in graph().items() for name in names if floor(name) < floor(module)}
-    assert not upwards, "import what is below (FLOORS)"
 
 
 def test_there_are_no_import_circles() -> None:
@@ -339,17 +278,13 @@ PLANTED = [
     (fakes_are_alone, "fake_raft.server", "from harness.cluster import Node"),
     (fakes_are_alone, "fake_raft.server", "import fake_kube.runtime"),
     (fakes_are_alone, "fake_kube.scheduler", "def f():\n    import rich"),
-    (few_know_the_fakes, "harness.runner", "from fake_raft import server"),
-    (few_know_the_fakes, "harness.executors.kind", "if TYPE_CHECKING:\n    import fake_kube"),
-    (few_know_the_fakes, "scenarios.test_swap", "import fake_kube.runtime"),
     (content_knows_no_executor, "scenarios.test_swap", "from harness import executors"),
-    (content_knows_no_executor, "harness.steps.raft", "from ..executors import create"),
+    (content_knows_no_executor, "scenarios.test_swap", "import fake_kube.runtime"),
+    (content_knows_no_executor, "harness.procedures.steps.raft", "from ..executors import create"),
     (content_knows_no_executor, "harness.invariants.one_leader", "from harness.executors.ovsdb import OvsdbExecutor"),
-    (cluster_libraries_stay_in_their_executors, "harness.cluster.preflight", "import kubernetes.client"),
-    (cluster_libraries_stay_in_their_executors, "harness.executors.sim.executor", "from pytest_kind import X"),
     (nothing_below_prints, "harness.runner", "def f():\n    print('done')"),
     (nothing_below_prints, "fake_raft.server", "import sys\nsys.stderr.write('x')"),
-    (one_source_of_chance, "harness.search.worker_pool", "from random import Random"),
+    (one_source_of_chance, "harness.rehearsal.worker_pool", "from random import Random"),
     (one_source_of_chance, "harness.procedures.plan", "key = hash('x')"),
     (fakes_are_pure, "fake_raft.server", "import time"),
     (fakes_are_pure, "fake_kube.kubelet", "from threading import Timer"),
@@ -379,7 +314,7 @@ ALLOWED = [
     ("harness.executors.sim.executor", "from fake_raft import server\nfrom fake_kube import runtime"),
     ("harness.tape", "import random"),
     ("harness.executors.kind", "import pytest_kind\nimport kubernetes"),
-    ("harness.cli", "print('hello')"),
+    ("harness.cli.app", "print('hello')"),
 ]
 
 

@@ -14,10 +14,10 @@ from support_cli import ovnswap
 from support_messages import labeled, mentions, numbers_in
 
 from harness.errors import ExitCode
-from harness.rehearsal.fault_catalogue import FAULTS
+from harness.rehearsal import receipt
+from harness.rehearsal.faults.catalogue import FAULTS
 from harness.rehearsal.statistics import Tally
 from harness.report.rehearsal_live import RehearsalLive
-from harness.search import receipt
 from harness.util.signals import Stop
 
 REMOVE = ("remove", "kube-ovn-control-plane3")

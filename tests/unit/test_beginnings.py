@@ -12,8 +12,8 @@ from harness import executors
 from harness.cluster import DATABASES, Database, health
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput
-from harness.rehearsal.beginnings import BEGINNINGS, begin, parse
-from harness.rehearsal.fault_catalogue import FAULTS
+from harness.rehearsal.faults.catalogue import FAULTS
+from harness.rehearsal.faults.initial import BEGINNINGS, begin, parse
 
 SECOND = "kube-ovn-control-plane2"
 ADDRESS = "172.18.0.4"

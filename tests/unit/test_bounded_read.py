@@ -9,12 +9,12 @@ from pathlib import Path
 import pytest
 from support_cli import ovnswap
 
+from harness.addons.controllers.manifests import objects_at
+from harness.addons.gate.procedure_modules import parse_module
 from harness.errors import BadInput, ExitCode
 from harness.executors.sim import database_files
-from harness.gate.procedure_modules import parse_module
-from harness.lab_api.controller_pod import objects_at
+from harness.rehearsal import corpus
 from harness.runner import journal
-from harness.search import corpus
 from harness.util.bounded_read import read_bounded, read_tail
 
 

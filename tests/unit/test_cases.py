@@ -8,13 +8,13 @@ from dataclasses import replace
 
 import pytest
 
-from harness import runbook
+from harness.addons.runbooks import reader as runbook
 from harness.cluster import DATABASES
 from harness.cluster.spec import EXAMPLE_VERSIONS, ClusterSpec
 from harness.executors import create
 from harness.procedures import documented
 from harness.procedures.plan import Plan
-from harness.procedures.wanted import Wanted, make
+from harness.procedures.request import Wanted, make
 from harness.rehearsal import single_run
 from harness.rehearsal.case import Case
 from harness.rehearsal.lab_setup import opened

@@ -9,8 +9,8 @@ import pytest
 from support_troubles import troubled
 
 from harness.errors import Inconclusive, OvnswapError, Refused, StepFailed
-from harness.executors.cluster import Changer, is_rolling
-from harness.executors.door import Failure
+from harness.executors.backend import Failure
+from harness.executors.base import Changer, is_rolling
 
 
 class OneObject:

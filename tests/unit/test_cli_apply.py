@@ -18,14 +18,14 @@ from support_messages import addresses_in, labeled, mentions, numbers_in
 from support_steps import titles_of
 
 from harness import executors
+from harness.cli import output
 from harness.cluster import DATABASES, Database
 from harness.cluster.faults import Fault, FaultKind
-from harness.commands import output
 from harness.errors import BadInput, ExitCode, Inconclusive, Interrupted, PlanStale, Refused
 from harness.executor import LabExecutor
 from harness.executors.ovsdb import run_directories
 from harness.executors.sim.executor import SimulatedExecutor
-from harness.steps import Remove
+from harness.procedures.steps import Remove
 
 SPARE = "kube-ovn-control-plane4"
 

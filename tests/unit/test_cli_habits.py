@@ -13,9 +13,10 @@ from click.shell_completion import BashComplete
 from support_cli import LEAVER, PAGE, SIM, TEXT, complaint, error_of, ovnswap, process
 from support_messages import labeled, mentions, numbers_in
 
-from harness.cli import COMMANDS, cli, complete_for_kubectl
-from harness.commands import completion, verbs
-from harness.commands.gate import _told_apart
+from harness.cli.app import COMMANDS, cli, complete_for_kubectl
+from harness.cli.commands import completion
+from harness.cli.commands.gate import _told_apart
+from harness.cli.options import verbs
 from harness.errors import BadInput, ExitCode
 
 
@@ -108,7 +109,7 @@ def test_kubectl_completes_its_plugin(monkeypatch: pytest.MonkeyPatch, capsys: p
 
 
 def test_the_plugin_is_called_as_it_is_typed(monkeypatch: pytest.MonkeyPatch) -> None:
-    from harness.cli import _called
+    from harness.cli.app import _called
 
     monkeypatch.setattr("sys.argv", ["/usr/local/bin/kubectl-ovnswap"])
     assert _called() == "kubectl ovnswap"
@@ -136,7 +137,7 @@ def test_status_watches_a_file_until_it_is_not_safe(tmp_path: Path, monkeypatch:
             nb.write_text(re.sub(r"(4984 at .*last msg )\d+ ms", r"\g<1>60000 ms", text), encoding="utf-8")
         assert len(looks) < 9, "it has ended"
 
-    monkeypatch.setattr("harness.commands.status.time.sleep", sleep)
+    monkeypatch.setattr("harness.cli.commands.status.time.sleep", sleep)
     files = (str(PAGE / "pods.txt"), str(nb), str(PAGE / "sb.txt"))
     result = ovnswap("status", "--watch", "--exit-code", *files)
     assert result.exit_code == ExitCode.REFUSED
@@ -148,7 +149,7 @@ def test_ctrl_c_ends_a_watch_as_it_should(monkeypatch: pytest.MonkeyPatch) -> No
     def interrupted(seconds: float) -> None:
         raise KeyboardInterrupt
 
-    monkeypatch.setattr("harness.commands.status.time.sleep", interrupted)
+    monkeypatch.setattr("harness.cli.commands.status.time.sleep", interrupted)
     result = ovnswap("status", "-w", *TEXT)
     assert (result.exit_code, result.stdout.count("safe to work")) == (0, 1), "it was shown before"
 

@@ -12,7 +12,7 @@ from support_cli import ROOT, complaint, ovnswap
 
 from harness.errors import ExitCode
 from harness.lab import Lab
-from harness.search import corpus
+from harness.rehearsal import corpus
 from harness.util.shipped import shipped
 
 

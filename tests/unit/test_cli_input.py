@@ -201,10 +201,10 @@ def test_a_bug_is_one_line(monkeypatch: pytest.MonkeyPatch) -> None:
 
 def test_debug_shows_where() -> None:
     script = (
-        "import harness.executors, harness.cli\n"
+        "import harness.executors, harness.cli.app\n"
         "def broken(*a, **o): raise ZeroDivisionError('of all things')\n"
         "harness.executors.create = broken\n"
-        "harness.cli.cli(['--debug', 'status', '--backend', 'sim'])\n"
+        "harness.cli.app.cli(['--debug', 'status', '--backend', 'sim'])\n"
     )
     done = subprocess.run([sys.executable, "-c", script], capture_output=True, text=True, cwd=ROOT, check=False)
     assert done.returncode == 70

@@ -17,10 +17,10 @@ import pytest
 from support_cli import HEEDS_SIGNALS, ROOT, ovnswap
 from support_messages import labeled, mentions, numbers_in
 
-from harness.commands.rehearsing import LiveEvents
+from harness.cli.rehearsal_output import LiveEvents
 from harness.errors import ExitCode
-from harness.rehearsal import fault_catalogue
-from harness.search import determinism, receipt, worker_pool
+from harness.rehearsal import determinism, receipt, worker_pool
+from harness.rehearsal.faults import catalogue as fault_catalogue
 
 LEAVER = "kube-ovn-control-plane3"
 FIRST = "kube-ovn-control-plane"
@@ -53,7 +53,7 @@ def test_what_ends_badly_is_told_with_the_line_that_runs_it_again(badly: str) ->
     assert "S15: " in badly
     story, line = stories(badly)[0]
     replayed = subprocess.run(
-        [sys.executable, "-m", "harness.cli", *shlex.split(line)[1:]],
+        [sys.executable, "-m", "harness.cli.app", *shlex.split(line)[1:]],
         cwd=ROOT,
         env={**os.environ, "PYTHONHASHSEED": "9"},
         capture_output=True,
@@ -109,7 +109,7 @@ def test_a_run_that_is_not_the_same_again_fails_the_rehearsal(monkeypatch: pytes
 def test_each_plan_is_tried_under_several_schedules(
     options: tuple[str, ...], kind: str, faults: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("harness.search.rehearse.STORIES", 0)  # a pair may do harm; to shrink it takes 40 long runs
+    monkeypatch.setattr("harness.rehearsal.campaign.STORIES", 0)  # a pair may do harm; to shrink it takes 40 long runs
     chosen = ("--faults", "crash,lost-answer", "--runs", "2", "--jobs", "1", "-o", "json")
     results = [ovnswap(*REMOVE, *chosen, *options, "--schedules", many) for many in ("1", "3")]
     one, three = (json.loads(result.stdout) for result in results)
@@ -132,7 +132,7 @@ def test_a_story_that_was_told_while_it_happened_is_not_told_again(
 ) -> None:
     told: list[str] = []
     monkeypatch.setattr(
-        "harness.commands.rehearse.aloud", lambda _backend: nullcontext(LiveEvents(told.append, stays=stays))
+        "harness.cli.commands.rehearse.aloud", lambda _backend: nullcontext(LiveEvents(told.append, stays=stays))
     )
     result = ovnswap(*REMOVE, "--calm")
     assert told
@@ -154,7 +154,7 @@ def test_ctrl_c_keeps_what_was_tried_and_says_so(tmp_path: Path) -> None:
         *HEEDS_SIGNALS,
         sys.executable,
         "-m",
-        "harness.cli",
+        "harness.cli.app",
         *REMOVE,
         "--jobs",
         "2",

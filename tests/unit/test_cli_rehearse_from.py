@@ -16,16 +16,16 @@ from support_messages import addresses_in, mentions, numbers_in
 
 from fake_raft.file import write
 from fake_raft.file_data import Schema
+from harness.addons.pasted import cluster_spec as twin
+from harness.cli.inputs.runbooks import Book, bound
+from harness.cli.options.values import ClusterOptions
 from harness.cluster import DATABASES, Database, health
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.spec import EXAMPLE_VERSIONS, ClusterSpec
-from harness.commands import twin
-from harness.commands.option_values import ClusterOptions
-from harness.commands.runbooks import Book, bound
 from harness.errors import BadInput, ExitCode, PlanStale
 from harness.executors.sim import database_files
 from harness.executors.sim.executor import SimulatedExecutor
-from harness.procedures.wanted import Wanted
+from harness.procedures.request import Wanted
 from harness.rehearsal import single_run
 from harness.rehearsal.case import Case
 from harness.rehearsal.lab_setup import opened

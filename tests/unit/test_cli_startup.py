@@ -10,7 +10,7 @@ import click
 import pytest
 from support_cli import LEAVER, ROOT, TEXT, ovnswap
 
-from harness import cli
+from harness.cli import app as cli
 
 HEAVY = {
     "rich",
@@ -20,8 +20,8 @@ HEAVY = {
     "fake_raft",
     "fake_kube",
     "multiprocessing",
-    "harness.search",
-    "harness.gate",
+    "harness.rehearsal.search",
+    "harness.addons.gate",
 }
 """Packages that take long to load, each with what it loads in turn."""
 
@@ -43,31 +43,31 @@ def loaded(*arguments: str) -> set[str]:
 def test_no_subcommand_is_loaded_to_say_what_there_is(option: str) -> None:
     modules = loaded(option)
     assert not HEAVY & modules
-    assert not {f"harness.commands.{name}" for name in cli.COMMANDS} & modules
+    assert not {f"harness.cli.commands.{name}" for name in cli.COMMANDS} & modules
 
 
 def test_a_plan_from_text_needs_neither_a_lab_nor_a_terminal() -> None:
     """But for the times, which the simulator tells."""
     modules = loaded("plan", "remove", LEAVER, *TEXT, "-o", "json")
-    assert "harness.commands.plan" in modules
+    assert "harness.cli.commands.plan" in modules
     assert not HEAVY & modules
 
 
 def test_the_status_of_a_text_needs_neither_the_simulator_nor_the_runner() -> None:
     modules = loaded("status", *TEXT)
-    assert "harness.commands.snapshot" in modules
-    assert not {*HEAVY, "harness.commands.labs", "harness.runner"} & modules
+    assert "harness.cli.inputs.snapshot" in modules
+    assert not {*HEAVY, "harness.cli.inputs.new_cluster", "harness.runner"} & modules
 
 
 def test_an_explanation_needs_no_reader_of_runbooks() -> None:
     modules = loaded("explain", "NO-KICK")
-    assert "harness.commands.explain" in modules
-    assert "harness.runbook" not in modules
+    assert "harness.cli.commands.explain" in modules
+    assert "harness.addons.runbooks.reader" not in modules
 
 
 @pytest.mark.parametrize("name", cli.COMMANDS)
 def test_each_listed_command_is_there(name: str) -> None:
-    command = getattr(importlib.import_module(f"harness.commands.{name}"), name)
+    command = getattr(importlib.import_module(f"harness.cli.commands.{name}"), name)
     assert isinstance(command, click.Command)
     assert f"  {name} " in ovnswap("-h").stdout
     assert ovnswap(name, "-h").stdout.partition("\n")[0].split()[2] == name

@@ -6,8 +6,8 @@ import click
 import pytest
 from click.core import ParameterSource
 
-from harness.commands.source import ClusterSource
-from harness.commands.status import status
+from harness.cli.commands.status import status
+from harness.cli.inputs.cluster_source import ClusterSource
 
 
 @pytest.mark.parametrize("backend", ["sim", "kube"])

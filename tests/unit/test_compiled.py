@@ -25,11 +25,11 @@ print(json.dumps([fake_raft.server.__file__, hashes, alone, json.loads(GOLDEN.re
 """
 REHEARSE = """
 import json
-from harness.procedures.wanted import Wanted
+from harness.procedures.request import Wanted
 from harness.rehearsal import single_run
-from harness.search import single_faults
+from harness.rehearsal.search import single_faults
 from harness.rehearsal.case import Case
-from harness.rehearsal.fault_catalogue import FAULTS
+from harness.rehearsal.faults.catalogue import FAULTS
 from harness.cluster.spec import ClusterSpec
 wanted = Wanted(procedure, "replace", "kube-ovn-control-plane3", "kube-ovn-control-plane4")
 case = Case(wanted, ClusterSpec(members=3, spares=1), pace=15.0)

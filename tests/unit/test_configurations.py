@@ -14,9 +14,9 @@ import pytest
 import support_interleaved as plain
 from support_messages import numbers_in
 
-from harness.proof.checker import GATED, OVSDB, Certificate, Violation, explore, replay
-from harness.proof.model import FIRST_LOG, SAFETY, Bounds, Kind, Model, Property, Rules, State
-from harness.proof.text import rendered
+from harness.addons.model_checker.checker import GATED, OVSDB, Certificate, Violation, explore, replay
+from harness.addons.model_checker.model import FIRST_LOG, SAFETY, Bounds, Kind, Model, Property, Rules, State
+from harness.addons.model_checker.text import rendered
 
 ROOT = Path(__file__).parents[2]
 COMPLETENESS = (Property.COMPLETENESS, Property.STATE_MACHINE)
@@ -300,7 +300,7 @@ def test_names_make_no_difference() -> None:
 
 def test_a_certificate_says_the_same_in_every_process() -> None:
     code = (
-        "from harness.proof.checker import *; from harness.proof.model import Bounds;"
+        "from harness.addons.model_checker.checker import *; from harness.addons.model_checker.model import Bounds;"
         "print(explore(GATED, Bounds(members=4, terms=2)).digest)"
     )
     digests = {

@@ -10,16 +10,16 @@ from support_messages import mentions, numbers_in
 from support_views import healthy
 
 from harness.cluster.spec import ClusterSpec
-from harness.procedures.wanted import Wanted, make
-from harness.rehearsal import single_run
+from harness.procedures.request import Wanted, make
+from harness.procedures.steps import ResumeRollout
+from harness.rehearsal import receipt, single_run
 from harness.rehearsal.case import Case, PlannedFault
 from harness.rehearsal.control_run import Controls, case_at_rest, size_like
-from harness.rehearsal.fault_context import LEADER, MEMBER, OUT, FaultContext
+from harness.rehearsal.faults.context import LEADER, MEMBER, OUT, FaultContext
+from harness.rehearsal.search import single_faults
 from harness.rehearsal.single_run import RunSummary, Verdict
 from harness.rehearsal.statistics import Tally
-from harness.report.rehearsal import SPOKEN, Rehearsal, Words, rehearsal_data, rehearsal_lines, verdict_line
-from harness.search import receipt, single_faults
-from harness.steps import ResumeRollout
+from harness.report.rehearsal_text import SPOKEN, Rehearsal, Words, rehearsal_data, rehearsal_lines, verdict_line
 
 FIRST, SECOND, THIRD, SPARE = ("kube-ovn-control-plane" + digit for digit in ("", "2", "3", "4"))
 REMOVE, ADD, REPLACE = (

@@ -5,9 +5,9 @@ from __future__ import annotations
 import pytest
 from support_cli import ROOT
 
-from harness.report import track_record
-from harness.report.track_record import HAZARDS, NO_BAD_RUN
-from harness.search import corpus
+from harness.addons.gate.report import track_record
+from harness.addons.gate.report.track_record import HAZARDS, NO_BAD_RUN
+from harness.rehearsal import corpus
 
 ENTRIES = corpus.load(ROOT / "scenarios" / "corpus")
 

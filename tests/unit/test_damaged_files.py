@@ -10,8 +10,8 @@ import pytest
 from support_cli import LEAVER, PAGE, SIM, complaint, error_of, ovnswap
 from support_messages import mentions
 
-from harness.cli import BUG
-from harness.commands.history import UNTOLD
+from harness.cli.app import BUG
+from harness.cli.commands.history import UNTOLD
 from harness.errors import BadInput, ExitCode
 
 CLUSTER = PAGE.parent / "clusters" / "version-1.txt"
@@ -122,7 +122,7 @@ def test_too_little_memory_is_no_bug(monkeypatch: pytest.MonkeyPatch) -> None:
     def read(*_: object, **_options: object) -> None:
         raise MemoryError
 
-    monkeypatch.setattr("harness.commands.snapshot.read_cluster", read)
+    monkeypatch.setattr("harness.cli.inputs.snapshot.read_cluster", read)
     result = ovnswap("status", str(CLUSTER))
     assert mentions(complaint(result), "memory")
     assert result.exit_code == ExitCode.FAILED

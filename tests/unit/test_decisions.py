@@ -19,9 +19,11 @@ from harness.cluster import CENTRAL, DATABASES, RolloutStatus
 from harness.cluster.forecast import Forecast
 from harness.errors import Inconclusive, OvnswapError
 from harness.executor import Capability, Reply, WaitTimeout
-from harness.procedures import order_steps, orders, ways_out
-from harness.procedures.wanted import Wanted, make
-from harness.steps.base import REGISTRY
+from harness.procedures import remedies as ways_out
+from harness.procedures.planning import order_search as orders
+from harness.procedures.planning import order_steps
+from harness.procedures.request import Wanted, make
+from harness.procedures.steps.base import REGISTRY
 
 # -- steps: ``STEP(FIELDS).METHOD | CLUSTER => CLUSTER => ...`` --------------------------------------------------------
 

@@ -11,7 +11,7 @@ import pytest
 from support_cli import LEAVER, SIM, error_of, ovnswap
 from support_messages import mentions
 
-from harness.commands import gate
+from harness.cli.commands import gate
 from harness.errors import BadInput
 
 IN_USE = "Kubernetes 1.36, Kube-OVN v1.16.2, OVS 3.5"

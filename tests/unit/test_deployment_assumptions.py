@@ -10,13 +10,14 @@ from typing import Any
 
 import pytest
 
-from harness.cluster import CENTRAL, deployed, kube_objects
+from harness.cluster import CENTRAL, kube_objects
+from harness.cluster import installation as deployed
 from harness.cluster.preflight import REFUSED, WARN
 from harness.cluster.spec import ClusterSpec
 from harness.errors import Refused
 from harness.executors.sim.executor import SimulatedExecutor
 from harness.procedures import guarded
-from harness.procedures.assumptions import check_assumptions
+from harness.procedures.planning.assumptions import check_assumptions
 
 CONTROLLER, DAEMONSET = "kube-ovn-controller", "ovs-ovn"
 POD, CONTAINER = "spec.template.spec", "spec.template.spec.containers.0"

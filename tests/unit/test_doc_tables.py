@@ -12,9 +12,9 @@ import pytest
 from support_cli import ROOT
 from support_golden import REWRITE
 
+from harness.addons.runbooks.command_table import FORMS
 from harness.invariants import CATALOGUE, Grade
-from harness.procedures.orders import Change, State, best
-from harness.runbook.commands import FORMS
+from harness.procedures.planning.order_search import Change, State, best
 
 SLOW = "judged recoveries"
 """Made by test_recovery_judged.py."""
@@ -58,7 +58,9 @@ def orders() -> str:
 
 
 TABLES: dict[tuple[str, str], Callable[[], str]] = {
-    ("harness/runbook/README.md", "commands"): lambda: "\n".join(["```", *(f.example for f in FORMS), "```", ""]),
+    ("harness/addons/runbooks/README.md", "commands"): lambda: "\n".join(
+        ["```", *(f.example for f in FORMS), "```", ""]
+    ),
     ("harness/invariants/README.md", "table"): properties,
     ("harness/procedures/README.md", "orders"): orders,
 }

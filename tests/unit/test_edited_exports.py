@@ -12,9 +12,9 @@ from typing import Any
 import pytest
 from support_cli import SIM, ovnswap
 
-from harness import steps
+from harness.addons.runbooks.formats import exported_plans as plan_export
 from harness.errors import ExitCode
-from harness.runbook import plan_export
+from harness.procedures import steps
 
 OLD, NEW = "kube-ovn-control-plane3", "kube-ovn-control-plane4"
 ONE_RUN = ("--runs", "1", "--jobs", "1", "--replays", "0", "--kubernetes", "1.20", "--ovs", "3.1")

@@ -1,4 +1,5 @@
-"""The premises of the arguments by which mutants are called equivalent (:mod:`harness.mutation.scoring`)."""
+"""The premises of the arguments by which mutants are called equivalent
+(:mod:`harness.addons.gate.mutation.scoring`)."""
 
 from __future__ import annotations
 
@@ -10,19 +11,19 @@ from itertools import product
 import pytest
 from support_views import central_pod, healthy
 
+from harness.addons.gate.mutation import clusters
+from harness.addons.gate.mutation.clusters import MutantCluster
+from harness.addons.gate.mutation.scoring import equivalent
+from harness.addons.gate.subject import ours
 from harness.cluster import CENTRAL, ClusterView, Versions, rollout_order
 from harness.cluster.health import majority
 from harness.errors import OvnswapError
-from harness.gate.subject import ours
-from harness.mutation import clusters
-from harness.mutation.clusters import MutantCluster
-from harness.mutation.scoring import equivalent
 from harness.procedures import mutations
 from harness.procedures.plan import Plan
-from harness.procedures.wanted import make
+from harness.procedures.request import make
+from harness.procedures.steps import Label, Remove, ScaleIn, SetEnv, Step, Unlabel
 from harness.rehearsal.lab_setup import opened
 from harness.runner import Progress, Runner
-from harness.steps import Label, Remove, ScaleIn, SetEnv, Step, Unlabel
 
 VERBS = ("remove", "add", "replace")
 

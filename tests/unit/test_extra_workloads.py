@@ -12,7 +12,7 @@ from harness.cluster import ClusterView
 from harness.cluster.spec import EXTRA_WORKLOADS, ClusterSpec, installed
 from harness.executors.sim.executor import SimulatedExecutor
 from harness.procedures import guarded
-from harness.report.durations import durations
+from harness.rehearsal.durations import durations
 from harness.report.plan_text import plan_lines
 
 IC, DPDK = EXTRA_WORKLOADS

@@ -9,7 +9,7 @@ import pytest
 from harness import executors
 from harness.cluster.faults import ENDS, LASTING, PROPERTIES, Fault, FaultKind
 from harness.cluster.spec import ClusterSpec
-from harness.rehearsal.fault_catalogue import FAULTS
+from harness.rehearsal.faults.catalogue import FAULTS
 
 NODES = ("kube-ovn-control-plane2", "kube-ovn-control-plane3")
 

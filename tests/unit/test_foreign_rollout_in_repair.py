@@ -7,7 +7,7 @@ from dataclasses import replace
 import pytest
 
 from harness.cluster.spec import ClusterSpec
-from harness.procedures.wanted import Wanted
+from harness.procedures.request import Wanted
 from harness.rehearsal import single_run
 from harness.rehearsal.case import Case, PlannedFault
 from harness.rehearsal.control_run import Controls

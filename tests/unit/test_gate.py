@@ -17,13 +17,8 @@ from support_messages import mentions, numbers_in
 from test_lint import IN
 from test_runbook import SCRIPT
 
-from harness.cluster import DATABASES, Versions
-from harness.cluster.spec import ClusterSpec
-from harness.commands.plays import of_procedure
-from harness.errors import BadInput
-from harness.executors import create
-from harness.gate import comparison
-from harness.gate.cluster_matrix import (
+from harness.addons.gate import comparison
+from harness.addons.gate.cluster_matrix import (
     FIRST,
     FOLLOWER,
     LEADER,
@@ -33,21 +28,26 @@ from harness.gate.cluster_matrix import (
     cluster_variants,
     target,
 )
-from harness.gate.control import excuse
-from harness.gate.gate import Settings, gate
-from harness.gate.subject import Subject, of_file, ours
-from harness.gate.verdict import FAILED, NOTHING, PASSED, GateResult, slow, ways
+from harness.addons.gate.engine import Settings, gate
+from harness.addons.gate.excuses import excuse
+from harness.addons.gate.report.github import CUT, annotated, summary
+from harness.addons.gate.report.junit import junit
+from harness.addons.gate.report.page import gate_page
+from harness.addons.gate.report.text import gate_data, gate_lines
+from harness.addons.gate.result import FAILED, NOTHING, PASSED, GateResult, slow, ways
+from harness.addons.gate.script_stages import of_procedure
+from harness.addons.gate.subject import Subject, of_file, ours
+from harness.cluster import DATABASES, Versions
+from harness.cluster.spec import ClusterSpec
+from harness.errors import BadInput
+from harness.executors import create
 from harness.procedures import guarded
 from harness.rehearsal import single_run
 from harness.rehearsal.case import Case, PlannedFault
 from harness.rehearsal.lab_setup import opened
 from harness.rehearsal.single_run import Verdict
-from harness.report.gate_github import CUT, annotated, summary
-from harness.report.gate_junit import junit
-from harness.report.gate_page import gate_page
-from harness.report.gate_text import gate_data, gate_lines
-from harness.report.markdown import runbook as markdown
 from harness.report.page import render
+from harness.report.plan_markdown import runbook as markdown
 
 LEAVER = "kube-ovn-control-plane3"
 ONE = Settings(budget=None, runs=1, replays=0, profiles=PROFILES[:1])

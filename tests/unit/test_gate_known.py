@@ -10,15 +10,15 @@ from support_cli import ROOT, error_of, ovnswap
 from support_messages import mentions
 from test_gate import ONE, exported, upstream
 
-from harness.commands.plays import of_procedure
+from harness.addons.gate import corpus_stage
+from harness.addons.gate.cluster_matrix import PROFILES
+from harness.addons.gate.engine import Settings, gate
+from harness.addons.gate.result import PASSED
+from harness.addons.gate.script_stages import of_procedure
+from harness.addons.gate.subject import of_file, ours
 from harness.errors import BadInput
-from harness.gate import corpus_stage
-from harness.gate.cluster_matrix import PROFILES
-from harness.gate.gate import Settings, gate
-from harness.gate.subject import of_file, ours
-from harness.gate.verdict import PASSED
+from harness.rehearsal import corpus
 from harness.rehearsal.case import PlannedFault
-from harness.search import corpus
 
 DIRECTORY = corpus_stage.beside()
 assert DIRECTORY is not None

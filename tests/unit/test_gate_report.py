@@ -12,20 +12,20 @@ from support_page import Reader
 from test_gate import ONE, upstream
 
 from harness import create_cluster, procedures
+from harness.addons.gate.cluster_matrix import PROFILES
+from harness.addons.gate.engine import gate
+from harness.addons.gate.report.github import annotated
+from harness.addons.gate.report.junit import junit
+from harness.addons.gate.report.page import gate_page
+from harness.addons.gate.report.text import gate_lines
+from harness.addons.gate.result import GateResult
+from harness.addons.gate.script_stages import of_procedure
+from harness.addons.gate.subject import of_file
+from harness.addons.runbooks.lint.report import sarif
 from harness.cluster.recording import Kind
 from harness.cluster.spec import ClusterSpec
-from harness.commands.plays import of_procedure
-from harness.gate.cluster_matrix import PROFILES
-from harness.gate.gate import gate
-from harness.gate.subject import of_file
-from harness.gate.verdict import GateResult
-from harness.report.gate_github import annotated
-from harness.report.gate_junit import junit
-from harness.report.gate_page import gate_page
-from harness.report.gate_text import gate_lines
-from harness.report.lint import sarif
-from harness.report.markdown import runbook
 from harness.report.page import render
+from harness.report.plan_markdown import runbook
 
 
 @pytest.fixture(scope="module")

@@ -22,7 +22,7 @@ from harness.cluster.spec import EXAMPLE_VERSIONS, ClusterSpec
 from harness.errors import BadInput, NothingToDo, OvnswapError
 from harness.executor import LabExecutor, WaitTimeout
 from harness.procedures.plan import Plan
-from harness.procedures.wanted import Wanted, make
+from harness.procedures.request import Wanted, make
 from harness.rehearsal import single_run
 from harness.rehearsal.case import Case
 from harness.rehearsal.single_run import Verdict

@@ -7,7 +7,7 @@ from contextlib import closing
 from harness import executors
 from harness.cluster import DATABASES, Database
 from harness.cluster.spec import ClusterSpec, ServerId
-from harness.steps import Kick, RemoveDirectory, Unlabel
+from harness.procedures.steps import Kick, RemoveDirectory, Unlabel
 
 
 def test_a_lab_has_the_namespace_label_directory_and_ids_that_are_asked_for() -> None:

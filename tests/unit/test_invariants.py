@@ -10,7 +10,7 @@ import pytest
 from harness.cluster import DATABASES, Database, NodeFiles
 from harness.cluster.client_history import History, Write
 from harness.invariants import END_STATE, ElectionSafety, EndState, Monitor, procedure, violations
-from harness.invariants.mutations import OPERATOR, Act
+from harness.invariants.actions import OPERATOR, Act
 from harness.procedures import guarded
 from tests.unit.support_views import Cluster, healthy
 

@@ -13,7 +13,7 @@ from harness.cluster.spec import ClusterSpec
 from harness.errors import StoppedSafe
 from harness.executors.sim.executor import SimulatedExecutor
 from harness.procedures.plan import Plan, load, safe_points
-from harness.procedures.wanted import Wanted, make
+from harness.procedures.request import Wanted, make
 from harness.runner import Runner
 
 WRITER = "kube-ovn-controller"

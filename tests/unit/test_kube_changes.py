@@ -23,7 +23,7 @@ from harness.executors import kube
 from harness.executors.kube import executor as kubernetes
 from harness.executors.kube import node_directory, pod_exec
 from harness.executors.kube.executor import KubernetesExecutor
-from harness.invariants.mutations import CHANGES
+from harness.invariants.actions import CHANGES
 
 NODE = "/api/v1/nodes/n1"
 POD = "/api/v1/namespaces/kube-system/pods/ovn-central-1"

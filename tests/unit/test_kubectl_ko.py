@@ -10,9 +10,9 @@ import pytest
 from support_executor import World
 from support_views import Cluster, healthy, names_of
 
-from harness import console
+from harness.addons.lab import shell as console
 from harness.cluster import Database
-from harness.steps import kubectl_ko
+from harness.procedures.steps import kubectl_ko
 
 A, B, C = names_of(3)
 

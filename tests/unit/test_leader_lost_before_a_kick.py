@@ -9,7 +9,7 @@ from support_views import healthy
 from harness.cluster import Database
 from harness.errors import StepFailed
 from harness.executor import Reply
-from harness.steps import Remove
+from harness.procedures.steps import Remove
 
 A, B = "kube-ovn-control-plane", "kube-ovn-control-plane2"
 

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from harness.commands.labs import new_file
+from harness.cli.inputs.new_cluster import new_file
 
 
 @pytest.mark.parametrize("context", ["prod", "arn:aws:eks:eu-1:12:cluster/prod", "../../../etc/x", "/etc/x"])

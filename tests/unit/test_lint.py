@@ -15,12 +15,12 @@ from support_messages import mentions
 from support_views import healthy
 from test_runbook import C, D, plans
 
-from harness import runbook
+from harness.addons.runbooks import reader as runbook
+from harness.addons.runbooks.lint import RULES, Finding, lint
+from harness.addons.runbooks.lint.plan_rules import PLAN_RULES
 from harness.cluster import ClusterView
 from harness.errors import BadInput
-from harness.lint import RULES, Finding, lint
-from harness.lint.plan_rules import PLAN_RULES
-from harness.report.markdown import runbook as markdown
+from harness.report.plan_markdown import runbook as markdown
 
 OUT = """\
 # take it out

@@ -10,18 +10,18 @@ from functools import cache
 
 import pytest
 
-from harness import runbook
+from harness.addons.gate.subject import as_book
+from harness.addons.runbooks import reader as runbook
+from harness.addons.runbooks.lint import lint
+from harness.addons.runbooks.lint.plan_rules import PLAN_RULES
 from harness.cluster import ClusterView
 from harness.cluster.spec import ClusterSpec
 from harness.executors import create
-from harness.gate.subject import as_book
-from harness.lint import lint
-from harness.lint.plan_rules import PLAN_RULES
 from harness.procedures import mutations
 from harness.procedures.plan import Plan
-from harness.procedures.wanted import Wanted, make
-from harness.report.markdown import runbook as markdown
-from harness.steps import PauseRollout
+from harness.procedures.request import Wanted, make
+from harness.procedures.steps import PauseRollout
+from harness.report.plan_markdown import runbook as markdown
 
 LEAVER, SPARE = "kube-ovn-control-plane3", "kube-ovn-control-plane4"
 VERBS = {

@@ -15,10 +15,10 @@ from support_views import healthy, names_of
 
 from harness.cluster import ClusterView, Fact
 from harness.procedures import documented, guarded
-from harness.report.markdown import runbook
-from harness.report.typed import PLACING, typed_lines, undone
-from harness.steps import ClearFiles, Label, Unlabel
-from harness.steps.lines import on_node
+from harness.procedures.steps import ClearFiles, Label, Unlabel
+from harness.procedures.steps.command_lines import on_node
+from harness.report.plan_commands import PLACING, typed_lines, undone
+from harness.report.plan_markdown import runbook
 
 A, B, C, D = names_of(4)
 
@@ -72,7 +72,7 @@ def test_no_directory_is_removed_by_guess() -> None:
 
 
 def test_a_runbook_with_lookups_is_read_back() -> None:
-    from harness.runbook import saved
+    from harness.addons.runbooks.reader import saved
 
     view = untold(*Fact)
     plan = guarded.replace(view, C, D)

@@ -6,9 +6,10 @@ from contextlib import closing
 
 import pytest
 
-from harness import executors, runbook
-from harness.lint import lint
-from harness.runbook.machines import EVERY, OWN, named
+from harness import executors
+from harness.addons.runbooks import reader as runbook
+from harness.addons.runbooks.formats.host_hints import EVERY, OWN, named
+from harness.addons.runbooks.lint import lint
 
 OUT = """\
 # Take net7 out

@@ -12,8 +12,8 @@ from harness.cluster import Database, Workload
 from harness.cluster.spec import ClusterSpec
 from harness.executors.sim.executor import SimulatedExecutor
 from harness.procedures.repair import repair
-from harness.steps import ScaleMonitor
-from harness.steps.base import MONITOR
+from harness.procedures.steps import ScaleMonitor
+from harness.procedures.steps.base import MONITOR
 
 NODE = "kube-ovn-control-plane3"
 

@@ -15,7 +15,8 @@ from harness.executor import LabExecutor, Reply
 from harness.lab import Lab
 from harness.procedures import guarded
 from harness.procedures.plan import Plan
-from harness.procedures.wanted import Wanted
+from harness.procedures.request import Wanted
+from harness.procedures.steps import AwaitInOrder, RollNextPod
 from harness.rehearsal import single_run
 from harness.rehearsal.case import Case, PlannedFault
 from harness.rehearsal.control_run import Controls
@@ -23,7 +24,6 @@ from harness.rehearsal.verdict import Verdict
 from harness.runner import Progress, Runner
 from harness.runner.executor_wrapper import Action, ExecutorWrapper
 from harness.scenario import leader
-from harness.steps import AwaitInOrder, RollNextPod
 
 SPEC = ClusterSpec(spares=1, versions=TODAY, version_compatibility=CHART_V2_VERSION_COMPATIBILITY)
 LEADER, SECOND, THIRD, SPARE = SPEC.node_names()

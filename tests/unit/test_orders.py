@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from harness.procedures.orders import Change, Command, Cost, State, Verb, best
+from harness.procedures.planning.order_search import Change, Command, Cost, State, Verb, best
 
 VERBS = ("remove", "add", "replace")
 

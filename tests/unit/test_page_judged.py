@@ -9,7 +9,7 @@ import pytest
 
 from ci.judge_page import in_readme, row
 from harness.cluster.spec import ClusterSpec
-from harness.procedures.wanted import Wanted
+from harness.procedures.request import Wanted
 from harness.rehearsal import single_run
 from harness.rehearsal.case import Case, PlannedFault
 from harness.rehearsal.statistics import Tally

@@ -13,13 +13,13 @@ from hypothesis import strategies as st
 from support_golden import commands as transcript
 from support_messages import mentions, unresponsive
 
+from harness.addons.pasted.legacy_api import view_from_text
+from harness.addons.pasted.reader import KnownCluster
 from harness.cluster import DATABASES, ClusterView, Database, Fact, PeerConnection, health
 from harness.cluster.raft_status import parse, render
 from harness.errors import BadInput
-from harness.evidence import KnownCluster
-from harness.evidence.pasted import view_from_text
 from harness.procedures import documented, guarded
-from harness.steps import KeepPodForLast
+from harness.procedures.steps import KeepPodForLast
 
 GOLDEN = Path(__file__).resolve().parents[1] / "transcripts" / "status"
 LEAVER = "kube-ovn-control-plane2"

@@ -17,9 +17,9 @@ from harness.cluster.preflight import Check
 from harness.errors import BadInput
 from harness.procedures import documented, guarded
 from harness.procedures.plan import API_VERSION, Plan, load
-from harness.report.typed import undone
-from harness.steps import Backup, Label, MoveMonitor, Remove, Scale, SetEnv, ShowStatus, Step, from_dict
-from harness.steps.base import MONITOR, REGISTRY
+from harness.procedures.steps import Backup, Label, MoveMonitor, Remove, Scale, SetEnv, ShowStatus, Step, from_dict
+from harness.procedures.steps.base import MONITOR, REGISTRY
+from harness.report.plan_commands import undone
 
 A, B, C, D = names_of(4)
 

@@ -10,15 +10,15 @@ import pytest
 from support_messages import mentions
 from support_troubles import AT, troubled
 
-from harness import steps
 from harness.cluster import CENTRAL, DATABASES, Versions
 from harness.cluster.preflight import REFUSED, WARN, Check
 from harness.errors import BadInput
-from harness.procedures import lookup, mutations
-from harness.procedures.binding import Binding
+from harness.procedures import mutations, steps
 from harness.procedures.plan import Plan, Target, load, safe_points
-from harness.procedures.saved import as_saved
-from harness.procedures.wanted import Wanted
+from harness.procedures.planning import lookup
+from harness.procedures.planning.fingerprint import Binding
+from harness.procedures.planning.saved_plans import as_saved
+from harness.procedures.request import Wanted
 
 NB, SB = DATABASES
 LEAVER, WELL = Target("c", AT["c"]), troubled("3").view

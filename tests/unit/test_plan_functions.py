@@ -10,8 +10,8 @@ import pytest
 from support_messages import mentions
 from support_views import healthy
 
-from harness.report.script import functions
-from harness.steps import RestartOutdated
+from harness.procedures.steps import RestartOutdated
+from harness.report.plan_script import functions
 
 PODS = "one|node1|10.0.0.1|Running|True|2026-01-01||"
 UNATTENDED = """label=a=b

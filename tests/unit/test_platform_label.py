@@ -13,9 +13,9 @@ from harness.cluster.placement import OWN_LABEL, is_reserved
 from harness.cluster.preflight import Check
 from harness.procedures import guarded
 from harness.procedures.plan import Plan
+from harness.procedures.remedies import diagnose
 from harness.procedures.retire import retire
-from harness.procedures.ways_out import diagnose
-from harness.steps import ConfirmEnd, RollNextPod
+from harness.procedures.steps import ConfirmEnd, RollNextPod
 
 ROLE = "node-role.kubernetes.io/control-plane"
 

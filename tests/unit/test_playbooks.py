@@ -6,10 +6,13 @@ from contextlib import closing
 
 import pytest
 
-from harness import executors, runbook, steps
-from harness.lint import lint
-from harness.runbook import calls, markdown_page
-from harness.runbook.commands import Call, Unclear
+from harness import executors
+from harness.addons.runbooks import reader as runbook
+from harness.addons.runbooks.command_table import Call, Unclear
+from harness.addons.runbooks.formats import markdown as markdown_page
+from harness.addons.runbooks.lint import lint
+from harness.addons.runbooks.reader import calls
+from harness.procedures import steps
 
 OUT = """\
 ---

@@ -11,9 +11,9 @@ from support_views import Cluster, central_pod, healthy, names_of
 
 from harness.cluster import ClusterView, Database
 from harness.cluster.preflight import INTEGRITY_CHECK_RELEASES, OK, REFUSED, WARN, Check
-from harness.diagnosis import plan_checks
 from harness.procedures import guarded
-from harness.procedures.ways_out import WaysOut
+from harness.procedures.diagnosis import plan_checks
+from harness.procedures.remedies import WaysOut
 
 A, B, C, D = names_of(4)
 

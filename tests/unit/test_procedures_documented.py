@@ -14,8 +14,8 @@ from harness.cluster import ClusterView, Database
 from harness.errors import BadInput
 from harness.procedures import documented
 from harness.procedures.plan import Plan
+from harness.procedures.steps import Kick, Scale, SetEnv
 from harness.runner import Runner
-from harness.steps import Kick, Scale, SetEnv
 
 A, B, C, D, E = names_of(5)
 NODE2 = "kube-ovn-control-plane2"

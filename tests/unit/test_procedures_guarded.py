@@ -20,8 +20,7 @@ from harness.errors import BadInput, NothingToDo, StepFailed
 from harness.procedures import guarded
 from harness.procedures.guarded import Options
 from harness.procedures.plan import Plan
-from harness.runner import Runner
-from harness.steps import (
+from harness.procedures.steps import (
     ClearFiles,
     KeepPodForLast,
     Label,
@@ -33,6 +32,7 @@ from harness.steps import (
     SetEnv,
     Step,
 )
+from harness.runner import Runner
 
 A, B, C, D, E, F = names_of(6)
 NB, SB = Database.NB, Database.SB

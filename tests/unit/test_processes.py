@@ -16,11 +16,12 @@ from typing import Any
 
 import pytest
 
+from harness.addons.runbooks.execution.script_run import stage
 from harness.cluster.spec import ClusterSpec
-from harness.executors.ovsdb import jsonrpc, linux, log_files, run_directories
+from harness.executors.ovsdb import database_files as log_files
+from harness.executors.ovsdb import jsonrpc, linux, run_directories
 from harness.executors.ovsdb.clock import Workers
-from harness.executors.ovsdb.log_files import Format
-from harness.lab_api.scripts import stage
+from harness.executors.ovsdb.database_files import Format
 
 A, B, C = (f"{digit * 8}-0000-4000-8000-000000000000" for digit in "abc")
 AT = {sid: f"tcp:[10.0.0.{i}]:6643" for i, sid in enumerate((A, B, C), 1)}

@@ -12,18 +12,7 @@ from support_messages import mentions
 from harness.cluster import DATABASES, Database, NodeFiles
 from harness.cluster.client_history import History, Write
 from harness.cluster.raft_events import Appended, Contents, Opened, RaftEvent, Source, Stopped
-from harness.invariants import (
-    CATALOGUE,
-    LIVENESS,
-    META,
-    PROCEDURE,
-    Act,
-    Ending,
-    EndState,
-    Grade,
-    Monitor,
-    RunContext,
-)
+from harness.invariants import CATALOGUE, LIVENESS, META, PROCEDURE, Act, Ending, EndState, Grade, Monitor, RunContext
 from tests.unit.support_views import Cluster, healthy
 
 FIRST, SECOND, THIRD = ("kube-ovn-control-plane", "kube-ovn-control-plane2", "kube-ovn-control-plane3")

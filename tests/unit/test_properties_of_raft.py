@@ -27,7 +27,7 @@ from harness.cluster.raft_events import (
 )
 from harness.cluster.spec import ClusterSpec
 from harness.invariants import RAFT, EndState, Monitor, RunContext, violations
-from harness.invariants.mutations import OPERATOR, Act
+from harness.invariants.actions import OPERATOR, Act
 from harness.runner.session import JudgedSession
 from harness.tape import Tape
 from tests.unit.support_views import Cluster, healthy

@@ -13,16 +13,17 @@ from pathlib import Path
 import pytest
 from support_cli import ROOT, SIM, complaint, ovnswap
 
-from harness import ClusterSpec, Fault, FaultKind, create_cluster, plan_from_text, steps
+from harness import ClusterSpec, Fault, FaultKind, create_cluster, plan_from_text
+from harness.addons.gate.cluster_matrix import USUAL
+from harness.addons.gate.stages import fits
+from harness.addons.gate.subject import of_function
+from harness.cli.options.procedure import bind_procedure
 from harness.cluster import DATABASES
-from harness.commands.plan_anew import plan_anew
-from harness.commands.procedure_option import bind_procedure
 from harness.errors import ExitCode, PlanStale
-from harness.gate.cluster_matrix import USUAL
-from harness.gate.stages import fits
-from harness.gate.subject import of_function
+from harness.operations.replan import plan_anew
+from harness.procedures import steps
 from harness.procedures.python_procedure import ProcedureNotNamed, PythonProcedure
-from harness.procedures.wanted import Wanted, make
+from harness.procedures.request import Wanted, make
 from harness.rehearsal import single_run
 from harness.rehearsal.case import Case, PlannedFault
 from harness.rehearsal.verdict import Oracle, Verdict

@@ -10,19 +10,21 @@ import pytest
 from support_views import healthy, names_of
 
 from harness import executors
+from harness.addons.pasted.raft_status import what_is_lost
+from harness.addons.pasted.transcript import Asked
 from harness.cluster import DATABASES, Database, NodeFiles, Report
 from harness.cluster.spec import ClusterSpec
 from harness.cluster.view import PeerConnection
-from harness.diagnosis import diagnose, kubectl
 from harness.errors import BadInput
-from harness.evidence.sections import Asked
-from harness.evidence.statuses import what_is_lost
 from harness.invariants import Property
-from harness.procedures.wanted import Wanted, make
+from harness.procedures.diagnosis import advice_commands as kubectl
+from harness.procedures.remedies import diagnose
+from harness.procedures.request import Wanted, make
+from harness.procedures.steps import KeepPodForLast, Scale, SetAside, Step, StopMachine
+from harness.procedures.steps import projection as foreseen
 from harness.runner.executor_wrapper import ExecutorWrapper
 from harness.runner.recorder import Recorder
 from harness.runner.session import JudgedSession
-from harness.steps import KeepPodForLast, Scale, SetAside, Step, StopMachine, foreseen
 
 A, B, C = names_of(3)
 

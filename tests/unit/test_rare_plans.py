@@ -11,18 +11,17 @@ import pytest
 from support_messages import mentions
 from support_views import A, B, C, D, E, healthy
 
-from harness import steps
 from harness.cluster import CENTRAL, DATABASES, Database, DatabaseCopy, NodeFiles
 from harness.cluster.preflight import OK, REFUSED, Check
 from harness.errors import BadInput, NothingToDo
-from harness.procedures import careless, guarded, mutations, recover, restore
+from harness.procedures import careless, guarded, mutations, recover, restore, steps
 from harness.procedures.guarded import Options
 from harness.procedures.plan import Plan, Target
-from harness.procedures.plan_diagnosis import MENDED, label_of_others
+from harness.procedures.planning.validation import MENDED, label_of_others
 from harness.procedures.readdress import readdress
+from harness.procedures.remedies import NO_WAY, WaysOut
 from harness.procedures.repair import kick_one_of_several, repair
 from harness.procedures.retire import retire
-from harness.procedures.ways_out import NO_WAY, WaysOut
 
 NB, SB = DATABASES
 AT = {name: f"172.18.0.{number}" for number, name in enumerate((A, B, C, D, E), 3)}

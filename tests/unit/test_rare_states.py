@@ -10,13 +10,15 @@ from support_troubles import AT, troubled
 from harness.cluster import CENTRAL, Database, health
 from harness.cluster.preflight import REFUSED, Check
 from harness.errors import NothingToDo
-from harness.procedures import order_steps, orders, ways_out
-from harness.procedures.no_copy import LOOKS
-from harness.procedures.wanted import Wanted, make
-from harness.steps import ClearFiles, RemoveStale, StopCentral, kubectl_ko
-from harness.steps.foreseen import with_central
-from harness.steps.leadership import needed
-from harness.steps.repair import keeps_majority, runs_well
+from harness.procedures import remedies as ways_out
+from harness.procedures.planning import order_search as orders
+from harness.procedures.planning import order_steps
+from harness.procedures.recover_errors import LOOKS
+from harness.procedures.request import Wanted, make
+from harness.procedures.steps import ClearFiles, RemoveStale, StopCentral, kubectl_ko
+from harness.procedures.steps.leadership import needed
+from harness.procedures.steps.projection import with_central
+from harness.procedures.steps.repair import keeps_majority, runs_well
 
 
 def plan(cluster, *words):

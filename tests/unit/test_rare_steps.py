@@ -10,23 +10,24 @@ import pytest
 from support_executor import World
 from support_views import A, B, C, D, E, healthy
 
-from harness import steps
 from harness.cluster import CENTRAL, DATABASES
 from harness.cluster.faults import Fault, FaultKind
 from harness.errors import Inconclusive, Interrupted, Refused, StepFailed, StoppedSafe
 from harness.executor import Capability, Reply
 from harness.invariants import Monitor, RunContext
+from harness.procedures import steps
 from harness.procedures.plan import Plan, Target
+from harness.procedures.steps import command_lines as lines
+from harness.procedures.steps import recover
+from harness.procedures.steps.manual import KickSilent
+from harness.procedures.steps.projection import interchangeable
+from harness.procedures.steps.repair import asked_by
 from harness.runner import Progress, run
-from harness.runner.cluster_writes import ClusterWrites
-from harness.runner.evidence import Evidence
+from harness.runner.audit import Evidence
 from harness.runner.journal import FileJournal, MemoryJournal
 from harness.runner.recorder import Recorder
 from harness.runner.session import JudgedSession, Observer, Session, check_files, end_state
-from harness.steps import lines, recover
-from harness.steps.by_hand import KickSilent
-from harness.steps.foreseen import interchangeable
-from harness.steps.repair import asked_by
+from harness.runner.write_probe import ClusterWrites
 
 NB, SB = DATABASES
 AT = {name: f"172.18.0.{number}" for number, name in enumerate((A, B, C, D, E), 3)}

@@ -8,12 +8,12 @@ from dataclasses import replace
 import pytest
 from support_page import recording
 
+from harness.addons.gate import real_replay
+from harness.addons.gate.cluster_matrix import cluster_variants
+from harness.addons.gate.result import Story
 from harness.cluster.recording import Attempt, RecordedStep, Recording
 from harness.cluster.spec import ClusterSpec
-from harness.gate import real_replay
-from harness.gate.cluster_matrix import cluster_variants
-from harness.gate.verdict import Story
-from harness.procedures.wanted import Wanted
+from harness.procedures.request import Wanted
 from harness.rehearsal.case import Case
 from harness.rehearsal.single_run import RunSummary, Verdict
 from harness.util.signals import stopping

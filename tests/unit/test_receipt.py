@@ -15,13 +15,13 @@ from harness import executors
 from harness.cluster.spec import EXAMPLE_VERSIONS, TODAY, ClusterSpec
 from harness.errors import BadInput
 from harness.procedures.plan import Plan
-from harness.procedures.wanted import Wanted, make
+from harness.procedures.request import Wanted, make
+from harness.rehearsal import receipt
 from harness.rehearsal.case import Case, PlannedFault
-from harness.rehearsal.fault_catalogue import FAULTS
+from harness.rehearsal.faults.catalogue import FAULTS
 from harness.rehearsal.single_run import RunSummary, Verdict
 from harness.rehearsal.statistics import Tally, cells
-from harness.report.rehearsal import Words, replay
-from harness.search import receipt
+from harness.report.rehearsal_text import Words, replay
 from harness.tape import Edit
 
 LEAVER = "kube-ovn-control-plane3"

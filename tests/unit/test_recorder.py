@@ -11,7 +11,7 @@ from fake_raft.messages import AppendReply, AppendRequest, Entry, VoteRequest
 from harness.cluster import Database
 from harness.cluster.recording import Kind, Letter
 from harness.executors.sim.message_trace import described
-from harness.procedures.wanted import Wanted
+from harness.procedures.request import Wanted
 from harness.rehearsal import single_run
 from harness.rehearsal.case import Case
 from harness.runner.recorder import FEW, LETTERS, Recorder

@@ -20,10 +20,10 @@ from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput, NothingToDo, Refused
 from harness.procedures.recover import recover
-from harness.procedures.wanted import Wanted, make
-from harness.rehearsal.beginnings import begin
+from harness.procedures.request import Wanted, make
+from harness.procedures.steps import Backup, FoundCluster, SetOldAside
+from harness.rehearsal.faults.initial import begin
 from harness.runner.runner import run
-from harness.steps import Backup, FoundCluster, SetOldAside
 from harness.tape import Tape
 
 A, B, C = "kube-ovn-control-plane", "kube-ovn-control-plane2", "kube-ovn-control-plane3"

@@ -14,7 +14,7 @@ from support_messages import mentions
 from harness.cluster import Versions
 from harness.cluster.spec import ClusterSpec
 from harness.errors import NothingToDo
-from harness.procedures.wanted import Wanted
+from harness.procedures.request import Wanted
 from harness.rehearsal import single_run
 from harness.rehearsal.case import Case
 

@@ -6,7 +6,7 @@ import io
 
 from rich.console import Console
 
-from harness.procedures.wanted import Wanted
+from harness.procedures.request import Wanted
 from harness.rehearsal.case import Case, PlannedFault
 from harness.rehearsal.single_run import RunSummary, Verdict
 from harness.rehearsal.statistics import Tally

@@ -11,11 +11,11 @@ from support_messages import labeled, mentions
 from support_page import Reader
 
 from harness.cluster.spec import ClusterSpec
-from harness.procedures.wanted import Wanted
+from harness.procedures.request import Wanted
+from harness.rehearsal import campaign as rehearse
 from harness.rehearsal.case import Case
-from harness.report.rehearsal import replay
-from harness.search import rehearse
-from harness.search.estimate import Estimate
+from harness.rehearsal.estimate import Estimate
+from harness.report.rehearsal_text import replay
 
 
 def test_estimate_divides_runs_among_workers() -> None:

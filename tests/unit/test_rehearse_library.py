@@ -15,12 +15,13 @@ from support_messages import numbers_in
 
 from harness import ClusterSpec, Plan, Tape, create_cluster, procedures, rehearse
 from harness.errors import BadInput, OvnswapError, PlanStale, WaitTimeout
-from harness.rehearsal import shared_way, single_run
+from harness.rehearsal import campaign as parts
+from harness.rehearsal import determinism, single_run, worker_pool
+from harness.rehearsal import forked_runs as shared_way
+from harness.rehearsal.campaign import Rehearsal
 from harness.rehearsal.case import Case, PlannedFault
+from harness.rehearsal.search import shrink
 from harness.rehearsal.single_run import RunSummary, Verdict
-from harness.search import determinism, shrink, worker_pool
-from harness.search import rehearse as parts
-from harness.search.rehearse import Rehearsal
 from harness.util import signals
 
 LEAVER = "kube-ovn-control-plane3"

@@ -15,9 +15,9 @@ from harness.errors import BadInput, NothingToDo
 from harness.procedures import documented
 from harness.procedures.plan import Plan, load
 from harness.procedures.repair import repair
-from harness.report import data
-from harness.steps import AwaitReturn, Backup, RemoveStale, RestartPod, ScaleMonitor, SetAside
-from harness.steps.base import MONITOR
+from harness.procedures.steps import AwaitReturn, Backup, RemoveStale, RestartPod, ScaleMonitor, SetAside
+from harness.procedures.steps.base import MONITOR
+from harness.report import json_data as data
 
 A, B, C, D = names_of(4)
 NB, SB = Database.NB, Database.SB

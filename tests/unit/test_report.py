@@ -17,30 +17,31 @@ from rich.console import Console
 from support_messages import mentions, numbers_in
 from support_views import Cluster, healthy, names_of, page_cluster
 
+from harness.addons.runbooks.reader import saved
 from harness.cluster import DATABASES, ClusterView, Database, NodeFiles
-from harness.commands.control import Conditions, RunControl
 from harness.errors import BadInput, ExitCode, Refused
+from harness.operations.stop_control import Conditions, RunControl
 from harness.procedures import documented, guarded
 from harness.procedures.plan import Plan
-from harness.report import tables, text
-from harness.report.durations import UNKNOWN, clock, durations, spoken
-from harness.report.folding import folded, within_width
-from harness.report.live import LiveReporter, PlainReporter
-from harness.report.markdown import runbook
-from harness.report.outcome import EndLooks, Outcome, outcome_data, outcome_lines
-from harness.report.overview import overview
+from harness.procedures.steps import ClearFiles, Kick, ListPods, Remove, ShowStatus, Step, Unlabel
+from harness.procedures.steps.base import REGISTRY
+from harness.procedures.steps.command_lines import set_aside
+from harness.procedures.steps.manual import KickSilent
+from harness.rehearsal.durations import UNKNOWN, clock, durations, spoken
+from harness.report import terminal as tables
+from harness.report import text
+from harness.report.plan_commands import typed_lines, typed_steps, undone
+from harness.report.plan_markdown import runbook
+from harness.report.plan_script import script
 from harness.report.plan_text import phases_of, plan_lines, tolerance
-from harness.report.script import script
+from harness.report.run_live import LiveReporter, PlainReporter
+from harness.report.run_outcome import EndLooks, Outcome, outcome_data, outcome_lines
+from harness.report.status import overview
 from harness.report.text import headline
-from harness.report.typed import typed_lines, typed_steps, undone
 from harness.report.wording import margins, safe_points
-from harness.runbook import saved
+from harness.report.wrapping import folded, within_width
 from harness.runner import Progress
-from harness.steps import ClearFiles, Kick, ListPods, Remove, ShowStatus, Step, Unlabel
-from harness.steps.base import REGISTRY
-from harness.steps.by_hand import KickSilent
-from harness.steps.lines import set_aside
-from harness.util.shell import clean, only_on
+from harness.util.quoting import clean, only_on
 
 A, B, C, D, E = names_of(5)
 PLANS = {

@@ -12,7 +12,7 @@ import pytest
 from support_cli import ROOT, ovnswap
 
 from ci import picture
-from harness.cli import cli
+from harness.cli.app import cli
 from harness.errors import ExitCode
 
 README = Path(__file__).parents[2] / "README.md"

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from harness.procedures.wanted import Wanted
+from harness.procedures.request import Wanted
+from harness.rehearsal.campaign import spoken
 from harness.rehearsal.case import Case, PlannedFault
-from harness.rehearsal.fault_catalogue import FAULTS
+from harness.rehearsal.faults.catalogue import FAULTS
 from harness.rehearsal.single_run import RunSummary, Verdict
 from harness.rehearsal.statistics import Tally
-from harness.report.rehearsal import by_single_trouble, laid_lines, table
-from harness.search.rehearse import spoken
+from harness.report.rehearsal_text import by_single_trouble, laid_lines, table
 
 NODE = "kube-ovn-control-plane3"
 

@@ -16,8 +16,8 @@ from harness.errors import BadInput, Refused
 from harness.executor import Reply
 from harness.procedures.plan import load
 from harness.procedures.restore import restore
-from harness.report import data
-from harness.steps import CompareBackup, RestoreBackup
+from harness.procedures.steps import CompareBackup, RestoreBackup
+from harness.report import json_data as data
 
 pytestmark = pytest.mark.usefixtures("real_ovsdb")
 

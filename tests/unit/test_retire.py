@@ -19,10 +19,10 @@ from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput, NothingToDo
 from harness.procedures import guarded
 from harness.procedures.plan import load
+from harness.procedures.request import Wanted
 from harness.procedures.retire import retire
-from harness.procedures.wanted import Wanted
-from harness.report import data
-from harness.steps import DrainNode, ForgetNode, RemoveChassis, StopMachine
+from harness.procedures.steps import DrainNode, ForgetNode, RemoveChassis, StopMachine
+from harness.report import json_data as data
 
 A, B, C = names_of(3)
 LAST = (DrainNode, StopMachine, RemoveChassis, ForgetNode)

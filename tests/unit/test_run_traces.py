@@ -14,20 +14,21 @@ from support_executor import World
 from support_troubles import AT, troubled
 from support_views import A, B, C, healthy
 
-from harness import steps
 from harness.cluster import CENTRAL, DATABASES
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.preflight import REFUSED, Check
 from harness.errors import Interrupted, Refused, StepFailed
 from harness.executor import Capability, Reply, WaitTimeout
 from harness.invariants import Monitor, RunContext
+from harness.procedures import steps
 from harness.procedures.plan import Plan, Target
-from harness.runner import Progress, RunResult, StepOutcome, cluster_writes, run
-from harness.runner.cluster_writes import ClusterWrites, Waits
-from harness.runner.evidence import Evidence
+from harness.runner import Progress, RunResult, StepOutcome, run
+from harness.runner import write_probe as cluster_writes
+from harness.runner.audit import Evidence
 from harness.runner.journal import FileJournal
 from harness.runner.recorder import Kind, Letter, Recorder
 from harness.runner.session import JudgedSession, Observer, Session, end_state, last_copies
+from harness.runner.write_probe import ClusterWrites, Waits
 
 NB, SB = DATABASES
 LEAVER = Target(C, "172.18.0.5")

@@ -10,17 +10,17 @@ from support_documented_page import PAGES, build_page
 from support_messages import mentions
 from support_views import healthy
 
-from harness import runbook, steps
+from harness.addons.runbooks import reader as runbook
+from harness.addons.runbooks.command_table import FORMS, UNPLACED, Call, Form
+from harness.addons.runbooks.formats.source_file import Typed
+from harness.addons.runbooks.lint import lint
+from harness.addons.runbooks.reader import calls
 from harness.cluster import ClusterView, Database
 from harness.errors import BadInput
-from harness.lint import lint
-from harness.procedures import documented, guarded
+from harness.procedures import documented, guarded, steps
 from harness.procedures.plan import Plan
-from harness.report.markdown import runbook as markdown
-from harness.runbook import calls
-from harness.runbook.commands import FORMS, UNPLACED, Call, Form
-from harness.runbook.source_file import Typed
-from harness.util.shell import only_on
+from harness.report.plan_markdown import runbook as markdown
+from harness.util.quoting import only_on
 
 ROOT = Path(__file__).parents[2]
 A, B, C, D = ("kube-ovn-control-plane", *(f"kube-ovn-control-plane{n}" for n in (2, 3, 4)))

@@ -11,12 +11,13 @@ import pytest
 from support_cli import ovnswap
 from support_messages import addresses_in, mentions
 
-from harness import executors, runbook
+from harness import executors
+from harness.addons.gate.subject import of_file
+from harness.addons.runbooks import infer_cluster as clusters
+from harness.addons.runbooks import reader as runbook
+from harness.addons.runbooks.lint import lint
 from harness.cluster import Database
-from harness.gate.subject import of_file
-from harness.lint import lint
-from harness.runbook import clusters
-from harness.steps import Kick, SetEnv
+from harness.procedures.steps import Kick, SetEnv
 
 OUT = """\
 #!/bin/sh

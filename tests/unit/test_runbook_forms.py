@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from harness.runbook import calls, markdown_page
-from harness.runbook.commands import Call, Unclear
+from harness.addons.runbooks.command_table import Call, Unclear
+from harness.addons.runbooks.formats import markdown as markdown_page
+from harness.addons.runbooks.reader import calls
 
 KICK = "kubectl ko sb kick 7c1e"
 IN_POD = "ovs-appctl -t /run/ovn/ovnsb_db.ctl cluster/kick OVN_Southbound 7c1e"

@@ -6,8 +6,8 @@ import pytest
 from support_cli import ROOT, ovnswap
 from support_messages import labeled
 
-from harness import runbook
-from harness.runbook.clusters import ToldNodes
+from harness.addons.runbooks import reader as runbook
+from harness.addons.runbooks.infer_cluster import ToldNodes
 
 PAGES = ROOT / "tests" / "runbooks" / "operators"
 REPLACE = (PAGES / "replace.zh.md").read_text(encoding="utf-8")

@@ -9,16 +9,17 @@ import pytest
 from support_cli import ROOT
 from support_messages import mentions, numbers_in
 
-from harness import executors, runbook
-from harness.commands.plays import of_procedure
-from harness.gate.cluster_matrix import PROFILES
-from harness.gate.control import NOT_DONE, excuse
-from harness.gate.gate import Settings
-from harness.gate.stages import fits
-from harness.gate.subject import of_file
-from harness.gate.verdict import FAILED, NOTHING, PASSED, ways
-from harness.lab_api.scripts import PLAYED
-from harness.lint import ERROR, lint
+from harness import executors
+from harness.addons.gate.cluster_matrix import PROFILES
+from harness.addons.gate.engine import Settings
+from harness.addons.gate.excuses import NOT_DONE, excuse
+from harness.addons.gate.result import FAILED, NOTHING, PASSED, ways
+from harness.addons.gate.script_stages import of_procedure
+from harness.addons.gate.stages import fits
+from harness.addons.gate.subject import of_file
+from harness.addons.runbooks import reader as runbook
+from harness.addons.runbooks.execution.script_run import PLAYED
+from harness.addons.runbooks.lint import ERROR, lint
 from harness.rehearsal import single_run
 from harness.rehearsal.case import PlannedFault
 from harness.rehearsal.single_run import Verdict

@@ -16,14 +16,14 @@ from support_views import LABEL, Cluster, healthy, names_of
 
 from harness.cluster import ClusterView, Database
 from harness.cluster.preflight import Check
-from harness.diagnosis import diagnose
 from harness.errors import ExitCode, Inconclusive, Interrupted, Refused, StepFailed
 from harness.executor import Executor, Reply
 from harness.procedures.plan import Plan
+from harness.procedures.remedies import diagnose
+from harness.procedures.steps import AwaitInOrder, Backup, Kick, Label, Problem, Remove, Scale, ShowStatus, Step
 from harness.runner import ATTEMPTS, PATIENCE, Pace, Progress, Runner, run
 from harness.runner.journal import FileJournal, MemoryJournal
 from harness.runner.runner import GO_ON
-from harness.steps import AwaitInOrder, Backup, Kick, Label, Problem, Remove, Scale, ShowStatus, Step
 
 A, B, C, D = names_of(4)
 NB, SB = Database.NB, Database.SB

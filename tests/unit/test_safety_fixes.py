@@ -14,13 +14,13 @@ from harness.cluster import DATABASES, Database
 from harness.cluster.database_copy import kept_back
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.spec import ClusterSpec
-from harness.cluster.statements import answers_leader
+from harness.cluster.status_precedence import answers_leader
 from harness.executor import LabExecutor
-from harness.procedures.wanted import Wanted, make
+from harness.procedures.request import Wanted, make
+from harness.procedures.steps.repair import refuse_last_copy
 from harness.rehearsal.case import Case
 from harness.rehearsal.verdict import Oracle, Verdict
-from harness.report.script import functions
-from harness.steps.repair import refuse_last_copy
+from harness.report.plan_script import functions
 
 SPEC = ClusterSpec(members=3)
 

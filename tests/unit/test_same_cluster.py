@@ -11,9 +11,9 @@ import click
 import pytest
 from support_cli import LEAVER, PAGE, ovnswap
 
-from harness.commands import same_cluster
-from harness.commands.option_values import ClusterOptions
-from harness.commands.same_cluster import Cluster, completed
+from harness.cli import suggestions as same_cluster
+from harness.cli.options.values import ClusterOptions
+from harness.cli.suggestions import Cluster, completed
 
 LOST = PAGE.parent / "clusters" / "majority-lost.txt"
 GONE = "--gone kube-ovn-control-plane2 --gone kube-ovn-control-plane3"

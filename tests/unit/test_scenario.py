@@ -8,12 +8,12 @@ from dataclasses import replace
 import pytest
 from support_cli import LEAVER
 
-from harness import executors, scenario, steps
+from harness import executors, scenario
 from harness.cluster import ClusterView
 from harness.cluster.faults import Fault, FaultKind, FaultPlan, TimedFault
 from harness.cluster.spec import ClusterSpec
 from harness.invariants import Property
-from harness.procedures import documented, guarded
+from harness.procedures import documented, guarded, steps
 from harness.report.scenario_runs import Conditions, RunLog, collect
 
 

@@ -10,8 +10,8 @@ import pytest
 from support_views import healthy
 
 from harness.cluster import CENTRAL, saved_fields
-from harness.report.script import functions
-from harness.steps import SetMinReadySeconds
+from harness.procedures.steps import SetMinReadySeconds
+from harness.report.plan_script import functions
 
 ANNOTATION = saved_fields.ANNOTATIONS[saved_fields.MIN_READY_SECONDS]
 KUBECTL = """k() {

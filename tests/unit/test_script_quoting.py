@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from harness.report.script import functions
+from harness.report.plan_script import functions
 
 CALLS = ("clear_files node1 192.0.2.1", "set_aside nb node1 192.0.2.1")
 STUBS = """listed() { :; }; would_found() { :; }; still_ready() { :; }; person() { printf '%s\\n' "$1"; }"""

@@ -15,11 +15,13 @@ import pytest
 from harness.cluster import Versions
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput
-from harness.procedures.wanted import Wanted
-from harness.rehearsal import fault_catalogue, shared_way, single_run
+from harness.procedures.request import Wanted
+from harness.rehearsal import forked_runs as shared_way
+from harness.rehearsal import single_run, worker_pool
 from harness.rehearsal.case import Case, PlannedFault, Position
+from harness.rehearsal.faults import catalogue as fault_catalogue
+from harness.rehearsal.search import single_faults
 from harness.rehearsal.single_run import Verdict
-from harness.search import single_faults, worker_pool
 
 FIRST, SECOND, THIRD, SPARE = ("kube-ovn-control-plane" + digit for digit in ("", "2", "3", "4"))
 REMOVE = Case(Wanted("guarded", "remove", THIRD), ClusterSpec(members=3, spares=1), seed=1)
@@ -200,7 +202,7 @@ def test_a_case_has_the_same_digest_in_every_process() -> None:
     case = Case(REMOVE.wanted, REMOVE.spec, (PlannedFault(9, Position.DURING, "crash", FIRST),), 1)
     here = single_run.run(case).digest
     code = (
-        "import pickle, sys; from harness.search import trial; "
+        "import pickle, sys; from harness.rehearsal.search import trial; "
         "print(trial.run(pickle.loads(bytes.fromhex(sys.argv[1]))).digest)"
     )
     command = [sys.executable, "-c", code, pickle.dumps(case).hex()]

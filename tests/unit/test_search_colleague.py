@@ -12,10 +12,11 @@ from harness.errors import BadInput, NothingToDo
 from harness.executor import LabExecutor
 from harness.procedures import guarded
 from harness.procedures.plan import Plan
-from harness.procedures.wanted import Wanted
-from harness.rehearsal import second_operator, single_run
+from harness.procedures.request import Wanted
+from harness.rehearsal import single_run
 from harness.rehearsal.case import Case
-from harness.rehearsal.second_operator import SecondOperator
+from harness.rehearsal.faults import second_operator
+from harness.rehearsal.faults.second_operator import SecondOperator
 from harness.rehearsal.single_run import Verdict
 
 LEAVER = "kube-ovn-control-plane3"

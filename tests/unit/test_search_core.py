@@ -14,13 +14,14 @@ from harness import executors
 from harness.cluster import ClusterView, health
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.spec import ClusterSpec
-from harness.procedures.wanted import Wanted
-from harness.rehearsal import partial_heal, single_run
+from harness.procedures.request import Wanted
+from harness.rehearsal import single_run
 from harness.rehearsal.case import Case
+from harness.rehearsal.faults import partial_heal
 from harness.rehearsal.lab_setup import opened
+from harness.rehearsal.search import shrink
 from harness.rehearsal.single_run import RehearsalRun, Verdict
-from harness.report.rehearsal import Words, replay
-from harness.search import shrink
+from harness.report.rehearsal_text import Words, replay
 from harness.tape import Edit
 
 FIRST, SECOND, LEAVER = "kube-ovn-control-plane", "kube-ovn-control-plane2", "kube-ovn-control-plane3"

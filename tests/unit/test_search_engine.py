@@ -10,11 +10,11 @@ import pytest
 from bench import hunt
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput
-from harness.procedures.wanted import Wanted
-from harness.rehearsal import single_run
+from harness.procedures.request import Wanted
+from harness.rehearsal import determinism, single_run
 from harness.rehearsal.case import Case, PlannedFault
+from harness.rehearsal.search import shrink, single_faults
 from harness.rehearsal.single_run import Verdict
-from harness.search import determinism, shrink, single_faults
 from harness.tape import Source
 
 FIRST, THIRD = "kube-ovn-control-plane", "kube-ovn-control-plane3"

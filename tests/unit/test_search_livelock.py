@@ -13,7 +13,7 @@ from harness.cluster import DATABASES
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.spec import ClusterSpec
 from harness.executors.sim.executor import SimulatedExecutor
-from harness.procedures.wanted import Wanted
+from harness.procedures.request import Wanted
 from harness.rehearsal import single_run
 from harness.rehearsal.case import Case, PlannedFault
 from harness.rehearsal.lab_setup import opened

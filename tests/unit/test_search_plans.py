@@ -8,12 +8,12 @@ from itertools import combinations, islice
 import pytest
 
 from harness.cluster.spec import ClusterSpec
-from harness.procedures.wanted import Wanted
+from harness.procedures.request import Wanted
 from harness.rehearsal.case import Case, Position
-from harness.rehearsal.fault_catalogue import named
+from harness.rehearsal.faults.catalogue import named
+from harness.rehearsal.search import covering_array, fault_plans
+from harness.rehearsal.search.single_faults import Place, single_faults
 from harness.rehearsal.statistics import cells
-from harness.search import covering_array, fault_plans
-from harness.search.single_faults import Place, single_faults
 from harness.tape import Source
 
 CASE = Case(Wanted("guarded", "remove", "c"), ClusterSpec())

@@ -13,7 +13,7 @@ from harness.cluster import Database
 from harness.cluster.spec import ClusterSpec
 from harness.executor import Executor, LabExecutor, NodeCommands
 from harness.executors import create
-from harness.invariants.mutations import CHANGES
+from harness.invariants.actions import CHANGES
 from harness.procedures import guarded
 from harness.runner.executor_wrapper import Action, ExecutorWrapper
 from harness.runner.recorder import Recorder

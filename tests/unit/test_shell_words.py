@@ -10,7 +10,8 @@ from pathlib import Path
 import pytest
 from support_cli import LEAVER, ovnswap
 
-from harness.shell import grammar, kubectl
+from harness.addons.cmdline import bash_grammar as grammar
+from harness.addons.cmdline import kubectl_options as kubectl
 
 
 @pytest.mark.parametrize(

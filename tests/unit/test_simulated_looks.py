@@ -8,14 +8,7 @@ from dataclasses import fields
 import pytest
 
 from fake_raft import status
-from harness.cluster import (
-    DATABASES,
-    ClusterView,
-    MemberStatus,
-    PeerConnection,
-    PendingServer,
-    ServerEntry,
-)
+from harness.cluster import DATABASES, ClusterView, MemberStatus, PeerConnection, PendingServer, ServerEntry
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.spec import ClusterSpec
 from harness.executors.sim.executor import SimulatedExecutor

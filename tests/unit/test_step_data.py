@@ -9,14 +9,14 @@ from types import SimpleNamespace
 import pytest
 from support_troubles import troubled
 
-from harness import steps
 from harness.cluster import CENTRAL, Database
 from harness.cluster.backup_file import BackupFile
 from harness.errors import OvnswapError
 from harness.executor import Reply
-from harness.steps import recover
-from harness.steps.base import REGISTRY
-from harness.steps.foreseen import interchangeable
+from harness.procedures import steps
+from harness.procedures.steps import recover
+from harness.procedures.steps.base import REGISTRY
+from harness.procedures.steps.projection import interchangeable
 
 NB = Database.NB
 LOOK, APART = "both only look", "neither writes what the other reads or writes"

@@ -17,10 +17,9 @@ from harness.cluster import ClusterView, Database, Fact, NodeFiles, Pod, rollout
 from harness.cluster.forecast import Forecast
 from harness.errors import Inconclusive, Refused, StepFailed
 from harness.executor import Reply, WaitTimeout
-from harness.executors.cluster import environment_patch
+from harness.executors.base import environment_patch
 from harness.procedures.plan import Plan
-from harness.runner import run
-from harness.steps import (
+from harness.procedures.steps import (
     AwaitClients,
     AwaitInOrder,
     AwaitNotReady,
@@ -41,11 +40,12 @@ from harness.steps import (
     ScaleIn,
     SetMinReadySeconds,
     Step,
-    foreseen,
 )
-from harness.steps.base import from_dict
-from harness.steps.leadership import hand_over
-from harness.steps.rollout import Stage
+from harness.procedures.steps import projection as foreseen
+from harness.procedures.steps.base import from_dict
+from harness.procedures.steps.leadership import hand_over
+from harness.procedures.steps.rollout import Stage
+from harness.runner import run
 
 A, B, C, D, E = names_of(5)
 NB, SB = Database.NB, Database.SB

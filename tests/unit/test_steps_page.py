@@ -11,7 +11,7 @@ from harness.cluster import Database
 from harness.cluster.forecast import Forecast
 from harness.errors import StepFailed
 from harness.executor import WaitTimeout
-from harness.steps import (
+from harness.procedures.steps import (
     CheckDirectory,
     CheckStatus,
     ConfirmKicked,

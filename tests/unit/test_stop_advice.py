@@ -9,7 +9,7 @@ import pytest
 
 from harness import ClusterSpec, StepFailed, create_cluster, procedures, run
 from harness.cluster import CENTRAL
-from harness.steps import RollNextPod
+from harness.procedures.steps import RollNextPod
 
 OLD, NEW = "kube-ovn-control-plane2", "kube-ovn-control-plane4"
 

@@ -6,7 +6,7 @@ from hypothesis import find, given, settings
 
 from harness import strategies
 from harness.rehearsal.case import Case, PlannedFault
-from harness.rehearsal.fault_catalogue import FAULTS
+from harness.rehearsal.faults.catalogue import FAULTS
 
 
 @given(case=strategies.cases())

@@ -16,16 +16,16 @@ import pytest
 from support_views import healthy, names_of
 
 from harness.cluster import ClusterView, Database, Fact
-from harness.diagnosis import diagnose
 from harness.procedures import documented, guarded
 from harness.procedures.plan import Plan, Target, load
-from harness.report import data
-from harness.report.markdown import runbook
+from harness.procedures.remedies import diagnose
+from harness.procedures.steps import Backup, Step
+from harness.procedures.steps.base import REGISTRY
+from harness.report import json_data as data
+from harness.report.plan_commands import typed_lines
+from harness.report.plan_markdown import runbook
+from harness.report.plan_script import script
 from harness.report.plan_text import plan_lines
-from harness.report.script import script
-from harness.report.typed import typed_lines
-from harness.steps import Backup, Step
-from harness.steps.base import REGISTRY
 from tests.diagnosis.situations import BITES
 
 PAYLOADS = {

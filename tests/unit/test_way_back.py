@@ -12,8 +12,8 @@ from harness.cluster.addresses import split_list
 from harness.cluster.spec import ClusterSpec
 from harness.executor import LabExecutor
 from harness.procedures import guarded
-from harness.procedures.wanted import Wanted
-from harness.procedures.ways_out import plan_for
+from harness.procedures.remedies import plan_for
+from harness.procedures.request import Wanted
 from harness.rehearsal.case import Case
 from harness.rehearsal.lab_setup import opened
 from harness.rehearsal.single_run import RehearsalRun

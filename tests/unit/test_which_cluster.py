@@ -15,7 +15,7 @@ import pytest
 from support_cli import LEAVER, PAGE, SIM, complaint, error_of, ovnswap, process
 from support_messages import mentions, numbers_in
 
-from harness.commands import standard_input
+from harness.cli.inputs import stdin as standard_input
 from harness.errors import BadInput, ExitCode
 
 BROKEN = (PAGE.parent / "clusters" / "majority-lost.txt").read_text(encoding="utf-8")

@@ -37,7 +37,7 @@ from harness.executors.ovsdb import jsonrpc, run_directories
 from harness.executors.ovsdb.client import ProcessClient
 from harness.executors.ovsdb.clock import RealClock
 from harness.executors.ovsdb.jsonrpc import all_markers
-from harness.steps import CONTROLLER
+from harness.procedures.steps import CONTROLLER
 
 T = TypeVar("T")
 

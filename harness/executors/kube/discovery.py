@@ -5,9 +5,9 @@ from __future__ import annotations
 from contextlib import suppress
 
 from harness.cluster import CENTRAL
-from harness.cluster.deployed import ONLY, Installation, describe, hosted
+from harness.cluster.installation import ONLY, Installation, describe, hosted
 from harness.errors import BadInput, Refused
-from harness.executors.door import Object
+from harness.executors.backend import Object
 from harness.executors.kube.api import Api, Failure
 
 __all__ = ["CENTRAL", "NAMESPACES", "ONLY", "Installation", "describe", "find", "identify"]

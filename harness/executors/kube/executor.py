@@ -16,13 +16,14 @@ from harness.cluster import DATABASES, ClusterView, Database, Node, NodeFiles, R
 from harness.cluster.addresses import host_of
 from harness.cluster.chassis import removal
 from harness.cluster.database_copy import LAST_COPY
-from harness.cluster.statements import of_one_look
+from harness.cluster.status_precedence import of_one_look
 from harness.cluster.view import AGENTS
 from harness.errors import BadInput, StepFailed
 from harness.executor import Capability, Reply, Timing
-from harness.executors.cluster import ROLLING, ClusterExecutor, Look, is_rolling
-from harness.executors.door import PAUSE, Object
-from harness.executors.kube import big_cluster, discovery, lease, ovsdb_commands, permissions, pod_log
+from harness.executors.backend import PAUSE, Object
+from harness.executors.base import ROLLING, ClusterExecutor, Look, is_rolling
+from harness.executors.kube import discovery, lease, ovsdb_commands, permissions, pod_log
+from harness.executors.kube import list_cache as big_cluster
 from harness.executors.kube.api import Api, Objects
 from harness.executors.kube.api import connect as _connect
 from harness.executors.kube.discovery import CENTRAL, Installation

@@ -24,7 +24,7 @@ from harness.cluster import run_record
 from harness.cluster.kube_objects import moment
 from harness.cluster.run_record import RunRecord, user
 from harness.errors import BadInput, Locked, StepFailed
-from harness.executors.door import Object
+from harness.executors.backend import Object
 from harness.executors.kube.api import FIELD_MANAGER, PAUSE, Api, Failure
 
 NAME = run_record.LEASE

@@ -16,7 +16,7 @@ from harness.cluster.file_problem import FileProblem, FileState
 from harness.cluster.kube_objects import running
 from harness.errors import Inconclusive, StepFailed
 from harness.executor import Reply
-from harness.executors.door import Object
+from harness.executors.backend import Object
 from harness.executors.kube import pod_exec
 from harness.executors.kube.api import FIELD_MANAGER, PAUSE, Api, Failure
 from harness.executors.kube.discovery import Installation

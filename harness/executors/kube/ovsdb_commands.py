@@ -22,7 +22,7 @@ from harness.executors.kube import pod_exec
 from harness.executors.kube.api import Api
 from harness.executors.kube.memory_limit import FREE_MEMORY, LIMIT_MEMORY
 from harness.executors.kube.pod_exec import ExecResult, Job, Place, Verdict
-from harness.steps.lines import COPY
+from harness.procedures.steps.command_lines import COPY
 from harness.util import private_files
 
 ANSWERS_WITHIN = 10
@@ -55,7 +55,8 @@ esac
 echo "$storage"
 """
 
-# Copies lie beside the database, as harness.steps.lines.copied_out says. $1 is the directory for them, and they take
+# Copies lie beside the database, as harness.procedures.steps.command_lines.copied_out says. $1 is the directory for
+# them, and they take
 # $size KiB; as much has to be left. Where df is missing there is no look.
 _ROOM = """set -e
 if [ "$(df -B 2K --output=avail /etc/ovn | tail -n 1)" -lt "$size" ] 2>/dev/null; then

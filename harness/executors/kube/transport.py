@@ -21,7 +21,7 @@ import urllib3
 import websocket
 
 from harness.errors import BadInput
-from harness.executors.door import Failure
+from harness.executors.backend import Failure
 from harness.executors.kube import proxy, tls
 from harness.executors.kube.credentials import Credential, Credentials
 from harness.executors.kube.kubeconfig import Context

@@ -11,7 +11,7 @@ from fake_kube.objects import Pod
 from fake_kube.runtime import ProbeKind
 from harness.cluster import CENTRAL
 from harness.cluster.faults import LINKS_LATE, OVERTAKES, FaultKind
-from harness.executors.container_runtime import BaseRuntime, Pair
+from harness.executors.base_runtime import BaseRuntime, Pair
 from harness.executors.ovsdb.machine import Host
 from harness.executors.ovsdb.ovn_central import Container, Environment
 

@@ -29,9 +29,10 @@ from harness.cluster.recording import Letter
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput, Inconclusive
 from harness.executor import Capability, Reply, Timing, said
-from harness.executors.container_runtime import CLIENT
+from harness.executors.base_runtime import CLIENT
 from harness.executors.fake_kubernetes import FakeKubernetes
-from harness.executors.ovsdb import election_trigger, jsonrpc, log_files, requirements, run_directories
+from harness.executors.ovsdb import database_files as log_files
+from harness.executors.ovsdb import election_trigger, jsonrpc, requirements, run_directories
 from harness.executors.ovsdb.client import ProcessClient
 from harness.executors.ovsdb.clock import RealClock, Workers
 from harness.executors.ovsdb.container_runtime import ContainerRuntime

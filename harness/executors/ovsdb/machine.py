@@ -16,7 +16,7 @@ from typing import Any
 
 from harness.cluster import Database
 from harness.cluster.faults import SYNCS_LATE, FaultKind
-from harness.executors.container_runtime import BaseMachine
+from harness.executors.base_runtime import BaseMachine
 from harness.executors.ovsdb import jsonrpc
 from harness.executors.ovsdb.disk_faults import FaultyDisk
 from harness.executors.ovsdb.network import Network

@@ -13,7 +13,7 @@ from collections.abc import Iterable, Sequence
 from functools import cached_property
 
 from harness.cluster import DATABASES
-from harness.executors.container_runtime import CLIENT, Pair
+from harness.executors.base_runtime import CLIENT, Pair
 from harness.executors.ovsdb import linux
 from harness.executors.ovsdb.network import Network
 from harness.executors.ovsdb.packet_delay import QUEUE, DelayQueue

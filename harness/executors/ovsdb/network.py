@@ -15,7 +15,7 @@ from platformdirs import user_runtime_path
 
 from harness.cluster.spec import FIRST_ADDRESS_OCTET
 from harness.errors import BadInput
-from harness.executors.container_runtime import Pair
+from harness.executors.base_runtime import Pair
 
 
 class Network:

@@ -21,8 +21,9 @@ from fake_kube.profile import KubeOvnProfile
 from fake_kube.start_script import HealthFacts, central_healthy, usable
 from harness.cluster import DATABASES, Database
 from harness.cluster.addresses import raft_address, split_list
-from harness.executors.container_runtime import Answer, BaseContainer
-from harness.executors.ovsdb import jsonrpc, log_files
+from harness.executors.base_runtime import Answer, BaseContainer
+from harness.executors.ovsdb import database_files as log_files
+from harness.executors.ovsdb import jsonrpc
 from harness.executors.ovsdb.clock import RealClock, Workers
 from harness.executors.ovsdb.jsonrpc import ServerState, server_state
 from harness.executors.ovsdb.machine import Host, Output, Over, Processes

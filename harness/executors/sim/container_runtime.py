@@ -14,7 +14,7 @@ from fake_raft.process import Begun, Journal
 from harness.cluster import DATABASES, Database
 from harness.cluster.faults import FaultKind
 from harness.cluster.raft_events import Source
-from harness.executors.container_runtime import CLIENT, BaseRuntime, Pair
+from harness.executors.base_runtime import CLIENT, BaseRuntime, Pair
 from harness.executors.sim.machine import Machine, World
 from harness.executors.sim.ovn_central import Container
 
@@ -85,7 +85,7 @@ class ContainerRuntime(BaseRuntime[Machine, Container]):
                 self.world.network.heal(source, target)
 
     def worsen(self, machine: Machine, kind: FaultKind) -> bool:
-        network, how = self.world.network, kind.value  # fake_raft.weather has the same words
+        network, how = self.world.network, kind.value  # fake_raft.link_delays has the same words
         if network.weather.hosts.get(machine.address) == how:
             return False
         network.worsen(machine.address, how)

@@ -15,7 +15,7 @@ from pathlib import Path
 from fake_raft import Disk, by_version
 from fake_raft.disk import EntryRecord, LeaderRecord, Record, TermRecord
 from fake_raft.file import FileError, read
-from fake_raft.opening import StartRefused, open_file
+from fake_raft.startup import StartRefused, open_file
 from harness.cluster import Database
 from harness.cluster.addresses import host_of, raft_address
 from harness.cluster.spec import ClusterSpec, DatabaseFile

@@ -16,7 +16,7 @@ from harness.cluster.addresses import host_of, raft_address
 from harness.cluster.database_copy import ID_DIGITS, LAST_COPY
 from harness.cluster.faults import SYNCS_LATE, FaultKind
 from harness.executor import Reply
-from harness.executors.container_runtime import BaseMachine
+from harness.executors.base_runtime import BaseMachine
 from harness.executors.sim import database_files
 from harness.tape import Tape
 

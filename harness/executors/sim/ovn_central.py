@@ -12,7 +12,7 @@ from fake_kube.runtime import Clock
 from fake_kube.start_script import HealthFacts, central_healthy
 from harness.cluster import DATABASES, Database
 from harness.cluster.addresses import split_list
-from harness.executors.container_runtime import Answer, BaseContainer
+from harness.executors.base_runtime import Answer, BaseContainer
 from harness.executors.sim.machine import MICRO, Machine
 
 if TYPE_CHECKING:

@@ -16,7 +16,7 @@ from harness.report.page.spacetime import diagrams
 from harness.report.page.svg import clock
 from harness.report.page.timeline import STALL, configurations, timeline
 from harness.report.wording import said
-from harness.util.shell import clean
+from harness.util.quoting import clean
 
 ASKED = "stopped as asked"
 """The verdict on a run that ended at a safe point because somebody wanted it."""

@@ -12,7 +12,7 @@ from markupsafe import Markup
 from harness.cluster import DATABASES, Database
 from harness.cluster.recording import Kind, Lane, Recording, Seen
 from harness.report.page.svg import Scale, box, clock, element, group, line, picture, text
-from harness.runner.cluster_writes import not_measured
+from harness.runner.write_probe import not_measured
 
 T = TypeVar("T")
 

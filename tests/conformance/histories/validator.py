@@ -25,8 +25,8 @@ from fake_raft.messages import (
     VoteReply,
     VoteRequest,
 )
-from fake_raft.opening import replay
 from fake_raft.profile import PreVote, Profile
+from fake_raft.startup import replay
 from fake_raft.state import CANDIDATE, FOLLOWER, LEADER, NEVER, Rewrite, State
 from fake_raft.status import status_of
 from harness.executors.sim.executor import member_status

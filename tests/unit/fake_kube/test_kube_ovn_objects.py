@@ -10,14 +10,7 @@ from support_kube_commands import daemonset, deployment
 
 from fake_kube.kube_ovn import install
 from fake_kube.leader_checker import Hooks, LeaderChecker, LeaderFlags, Peers
-from fake_kube.objects import (
-    KubeError,
-    Pod,
-    ProbeSpec,
-    Template,
-    container_env,
-    resolve,
-)
+from fake_kube.objects import KubeError, Pod, ProbeSpec, Template, container_env, resolve
 from fake_kube.profile import DuplicateLeader, ScriptGeneration, kube_ovn_profile, kubernetes_profile
 from fake_kube.start_script import HealthFacts, central_healthy
 

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from fake_kube.answers import Refusal
+from fake_kube.api_errors import Refusal
 from fake_kube.store import Store
 
 DEFINITION = {

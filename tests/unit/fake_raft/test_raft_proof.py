@@ -23,9 +23,9 @@ from fake_raft.messages import (
     VoteReply,
     VoteRequest,
 )
-from harness.proof.checker import OVSDB, Violation, explore
-from harness.proof.model import Bounds, Kind, Property
-from harness.proof.story import Action
+from harness.addons.model_checker.checker import OVSDB, Violation, explore
+from harness.addons.model_checker.counterexample import Action
+from harness.addons.model_checker.model import Bounds, Kind, Property
 
 each_release = pytest.mark.parametrize("profile", [OVS_3_1, OVS_3_5, OVS_NEWEST], ids=lambda p: p.name)
 NUMBER = {address(number): number for number in range(1, 8)}

@@ -1,0 +1,75 @@
+"""Commands that are no steps: they print something, or show what no procedure depends on."""
+
+from __future__ import annotations
+
+import re
+
+from harness.addons.cmdline.normalize import plain
+
+_QUIET = frozenset(
+    (
+        *("echo", "printf", "set", "shopt", "clear", "date", "cd", "pwd", "hostname", "whoami", "id", ":", "true", "["),
+        *("test", "ls", "cat", "head", "tail", "less", "more", "stat", "du", "df", "uptime", "seq", "basename", "find"),
+        *("dirname", "mktemp", "logger", "umask", "which", "type", "history", "command", "grep", "awk", "sort", "wc"),
+        *("cut", "ping", "ps", "alias", "mkdir", "chmod", "file", "diff", "md5sum", "sha256sum", "journalctl", "dmesg"),
+        *("cmp", "rmdir", "ip", "ss", "netstat", "tcpdump", "vi", "vim", "nano", "man", "tar", "gzip"),
+    )
+)
+_FILTERS = frozenset(
+    (
+        *("grep", "egrep", "fgrep", "awk", "sed", "head", "tail", "cut", "tr", "sort", "uniq", "wc", "jq", "yq", "cat"),
+        *("less", "more", "column", "tee", "paste", "nl"),
+    )
+)
+_CHANGES = re.compile(
+    r"date .*-s|hostname [^-]|awk .*system *\(|find .*-(?:delete|exec)|tar (?:\w*x|(?:.* )?-\w*x|.*--extract)|"
+    r"ip (?:.* )?(?:set|add|del|delete|flush|replace|change)\b|sed .*-i|"
+    r"(?:chmod|gzip|tee|vim?|nano) .*(?:/ovn\b|/etc/kubernetes)"
+)
+"""Uses of these programs that do change something."""
+_KUBECTL = (
+    r"(?:get(?! (?:pods?|po)\b)|describe|logs|top|version|cluster-info|api-resources|api-versions|explain|events)\b.*",
+    r"(?:diff|plugin|auth can-i|rollout history|config \S+)\b.*",
+    r"cp \S+:\S+ \S+",
+    r"(?:.* )?--dry-run(?:=(?:client|server))?\b.*",
+    r"wait (?!.*Ready=false).*--for[= ](?:delete|(?:condition=)?(?:Ready|Available|Initialized))\b.*",
+    r"rollout status (?!.*(?:ovn-central|ovs-ovn|kube-ovn-controller|<)).*",  # it only waits
+    r"(?:scale|rollout restart) \S+[ /]kube-ovn-(?:monitor|pinger)\b.*",
+    r"taint (?:nodes?|no)\b.*",  # ovn-central's pods tolerate every taint
+    r"delete (?:pods?|po)[/ ](?![<*-]|(?!(?:ovs|kube)-ovn-)\S*ovn)\S+.*",  # one pod of something else, or one agent
+    r"ko (?:[ns]bctl (?:show|list|get|find|l\w*-list)|vsctl \S+ (?:show|list|get|find)|(?:nb|sb) dbstatus)\b.*",
+    r"ko (?:ofctl|dpctl|tcpdump|trace|diagnose|log|appctl \S+ vlog/list)\b.*",
+    r"exec \S+ -- (?:ls|cat|ps|df|du|stat|date|hostname|env|ip|ss|netstat|tail|head|grep|ping|find|echo|pwd)\b.*",
+    r"exec \S+ -- ov[sn]-appctl .*(?:ovsdb-server/(?:get|list)-\S+|(?:memory|coverage)/show|version|cluster/[cs]id).*",
+    r"exec \S+ -- ovn-trace\b.*",
+)
+_DATABASE = (
+    r"ovsdb-tool (?:check-cluster|show-log|db-\S+|schema-\S+|query|compare-versions)\b.*",
+    r"ovsdb-client (?:-\S+ )*(?:dump|query|list-\S+|get-\S+|backup|monitor|wait)\b.*",
+)
+_OTHERS = (
+    r"helm (?:list|ls|status|get|history|repo|search|show|template|version|pull|env|diff)\b.*",
+    r"(?:docker|podman|nerdctl|crictl|ctr)(?: -n \S+)?(?: image| container)? (?:ps|ls|images?|pull|logs|inspect)\b.*",
+    r"(?:systemctl|service) (?:status|is-active|is-enabled|show|list-units|cat)\b.*",
+    r"ovnswap (?:status|plan|lint|gate|rehearse|explain|collect)\b.*",
+    r"wget .*|curl (?!.*(?:-X|--request|-d|--data|-T|--upload-file)\b).*",
+    r"sysctl -[an]\b.*|etcdctl .*(?:snapshot save|endpoint|member list|get)\b.*",
+)
+_LOOKS = re.compile(
+    "|".join(
+        (*(f"kubectl {one}" for one in _KUBECTL), *(f"(?:kubectl exec \\S+ -- )?{one}" for one in _DATABASE), *_OTHERS)
+    )
+)
+
+
+def silent(words: list[str]) -> bool:
+    """Whether a command is no step: it says something, or shows what the procedure does not depend on."""
+    text = " ".join(plain(words))
+    if _CHANGES.match(text):
+        return False
+    return words[0] in _QUIET or _LOOKS.fullmatch(text) is not None
+
+
+def is_filter(words: list[str]) -> bool:
+    """Whether a command behind a pipe only picks from what it is given."""
+    return words[:1] != [] and words[0] in _FILTERS and _CHANGES.match(" ".join(words)) is None

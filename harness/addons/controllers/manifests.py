@@ -1,0 +1,132 @@
+"""A controller's manifests: the objects for a lab, and what its pod gets: a ServiceAccount, variables, and files."""
+
+from __future__ import annotations
+
+import base64
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
+from pathlib import Path, PurePosixPath
+
+import yaml
+
+from fake_kube.objects import Object
+from harness.errors import BadInput
+from harness.util.bounded_read import MIB, read_bounded
+from harness.util.yaml_loader import Loader
+
+WORKLOADS = ("Deployment", "StatefulSet", "DaemonSet")
+BINDINGS = ("RoleBinding", "ClusterRoleBinding")
+DEFINITION = "CustomResourceDefinition"
+
+
+@dataclass(frozen=True, slots=True)
+class ControllerPod:
+    """``account`` is "" where the manifests bind no role: the controller then has all rights."""
+
+    namespace: str
+    account: str = ""
+    variables: Mapping[str, str] = field(default_factory=dict)
+    files: Mapping[str, bytes] = field(default_factory=dict)
+
+
+def objects_at(path: Path) -> list[Object]:
+    """The objects in a file, or in the files below a folder. Raises :class:`BadInput` if there are none."""
+    if (path / "Chart.yaml").is_file():
+        raise BadInput(f"{path} is a chart", todo=f"helm template --include-crds {path} >all.yaml, and name that")
+    below = (one for one in sorted(path.rglob("*")) if one.suffix in (".yaml", ".yml", ".json") and one.is_file())
+    files = below if path.is_dir() else [path]
+    texts = ((file, read_bounded(file, 64 * MIB, "a manifest").decode(errors="replace")) for file in files)
+    found = [item for file, text in texts for item in objects_in(text, file)]
+    if not found:
+        raise BadInput(f"{path} has no objects of Kubernetes", todo="name what kubectl would apply")
+    return found
+
+
+def objects_in(text: str, source: Path) -> list[Object]:
+    """The objects in YAML or JSON; other documents, such as a chart's values, are left out."""
+    try:
+        documents = [one for one in yaml.load_all(text, Loader) if isinstance(one, dict)]
+    except yaml.YAMLError as error:
+        raise BadInput(f"{source} is no YAML: {' '.join(str(error).split())}", todo="correct it") from None
+    found = [item for one in documents for item in (one.get("items") or () if one.get("kind") == "List" else [one])]
+    return [one for one in found if "kind" in one and "name" in (one.get("metadata") or ())]
+
+
+def for_a_lab(objects: Sequence[Object], kinds: set[str], namespace: str) -> tuple[list[list[Object]], list[str]]:
+    """What to apply first (namespaces, also those that a chart leaves to helm, and definitions) and what then; and the
+    objects that are left out, as the lab has neither their ``kinds`` nor their definitions. A lab runs workloads in
+    ``namespace`` alone, and nobody misses the others: the controller is started by its command."""
+    known: Collection[str] = kinds | {one["spec"]["names"]["kind"] for one in objects if one["kind"] == DEFINITION}
+    names = sorted({one["metadata"].get("namespace") or namespace for one in objects} - {namespace})
+    first: list[Object] = [{"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name}} for name in names]
+    then, left_out = list[Object](), list[str]()
+    for one in objects:
+        if one["kind"] not in known:
+            left_out.append(f"{one['kind']} {one['metadata']['name']}")
+        elif one["kind"] not in WORKLOADS or one["metadata"].get("namespace") == namespace:
+            (first if one["kind"] in (DEFINITION, "Namespace") else then).append(one)
+    return [first, then], left_out
+
+
+def pod_of(objects: Sequence[Object], program: str, namespace: str) -> ControllerPod:
+    """The pod that runs ``program``, by the ``objects`` of its manifests: the container that is named like the program,
+    or else the first one that has a role. Without any it is in ``namespace``, or in that of the first bound account."""
+    subjects = (subject for one in objects if one["kind"] in BINDINGS for subject in one.get("subjects") or ())
+    bound = [(one.get("namespace", ""), one["name"]) for one in subjects if one["kind"] == "ServiceAccount"]
+    pods = [
+        ({"namespace": "default", **one["metadata"]}, spec, container)
+        for one in objects
+        if one["kind"] in WORKLOADS
+        for spec in (one["spec"]["template"]["spec"],)
+        for container in spec["containers"]
+    ]
+    if not pods:
+        return ControllerPod(*bound[0]) if bound else ControllerPod(namespace)
+
+    def rank(pod: tuple[Object, Object, Object]) -> tuple[bool, bool]:
+        meta, spec, container = pod
+        names = (container["name"], *(PurePosixPath(word).name for word in container.get("command") or ()))
+        return program in names, (meta["namespace"], spec.get("serviceAccountName")) in bound
+
+    meta, spec, container = max(pods, key=rank)
+    account = spec.get("serviceAccountName") or "default"
+    data = dict[tuple[str, str], dict[str, bytes]]()
+    for one in (one for one in objects if one["kind"] in ("Secret", "ConfigMap")):
+        encoded, plain = ("data", "stringData") if one["kind"] == "Secret" else ("binaryData", "data")
+        content = {key: base64.b64decode(text) for key, text in (one.get(encoded) or {}).items()}
+        content |= {key: text.encode() for key, text in (one.get(plain) or {}).items()}
+        data[one["kind"], one["metadata"]["name"]] = content
+    own = {"metadata.namespace": meta["namespace"], "metadata.name": meta["name"], "spec.serviceAccountName": account}
+    variables = dict[str, str]()
+    for source in container.get("envFrom") or ():
+        for _, found in _named(source, "Ref", data):
+            variables |= {source.get("prefix", "") + key: one.decode(errors="replace") for key, one in found.items()}
+    for one in container.get("env") or ():
+        source = one.get("valueFrom") or {}
+        variables[one["name"]] = one.get("value") or own.get((source.get("fieldRef") or {}).get("fieldPath", ""), "")
+        for reference, found in _named(source, "KeyRef", data):
+            variables[one["name"]] = found.get(reference["key"], b"").decode(errors="replace")
+    return ControllerPod(meta["namespace"], account if bound else "", variables, dict(_files(spec, container, data)))
+
+
+Data = Mapping[tuple[str, str], Mapping[str, bytes]]
+"""The content of Secrets and ConfigMaps, by kind and name."""
+
+
+def _named(source: Object, suffix: str, data: Data) -> Iterator[tuple[Object, Mapping[str, bytes]]]:
+    """The reference in ``source`` to a Secret or ConfigMap, such as ``secretKeyRef``, and that object's content."""
+    for name, kind in (("secret", "Secret"), ("configMap", "ConfigMap")):
+        if reference := source.get(name + suffix):
+            yield reference, data.get((kind, reference.get("secretName") or reference.get("name", "")), {})
+
+
+def _files(spec: Object, container: Object, data: Data) -> Iterator[tuple[str, bytes]]:
+    volumes = {one["name"]: (one.get("projected") or {}).get("sources") or [one] for one in spec.get("volumes") or ()}
+    for mount in container.get("volumeMounts") or ():
+        for reference, content in (
+            one for source in volumes.get(mount["name"], ()) for one in _named(source, "", data)
+        ):
+            paths = {one["path"]: one["key"] for one in reference.get("items") or ()} or {key: key for key in content}
+            for path, key in paths.items():
+                if key in content and mount.get("subPath", path) == path:
+                    yield mount["mountPath"] + ("" if "subPath" in mount else f"/{path}"), content[key]

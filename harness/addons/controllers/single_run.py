@@ -1,0 +1,500 @@
+"""A program that changes the members by itself, in a sandbox and a lab whose machines come, go and fail."""
+
+from __future__ import annotations
+
+import hashlib
+import json
+import math
+import os
+import re
+import shlex
+import shutil
+import time
+from collections import deque
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import ExitStack
+from dataclasses import dataclass, field, replace
+from functools import partial
+from pathlib import Path
+from typing import NamedTuple
+
+from harness.addons.controllers.manifests import ControllerPod, for_a_lab, objects_at, objects_in, pod_of
+from harness.addons.gate.result import LONGEST_STALL
+from harness.addons.lab.clock import Times
+from harness.addons.lab.kube.requests import Asked
+from harness.addons.lab.machine_events import Event, leaves_majority
+from harness.addons.lab.practice import Judged, is_disorder
+from harness.addons.lab.practice_report import short
+from harness.addons.lab.sandbox import bubblewrap as sandbox
+from harness.addons.lab.sandbox.clock import DrivenTimes
+from harness.addons.lab.state_dirs import HOST, KUBECONFIG
+from harness.addons.runbooks.execution.script_run import Stage, stage
+from harness.cluster import CENTRAL, DATABASES, Database
+from harness.cluster.faults import Fault, FaultKind, FaultPlan, TimedFault
+from harness.cluster.spec import ClusterSpec
+from harness.errors import BadInput, reading
+from harness.report.page.svg import clock
+
+CALM = 60.0
+"""Cluster seconds that the controller runs before the event."""
+INSTALLS = 600.0
+"""So much longer the event waits for a rollout of ovn-central: an operator may begin by writing its own template."""
+RESTS = 600.0
+"""Cluster seconds that it has after the event, before the cluster is judged."""
+LAST = 120.0
+"""The end of :data:`RESTS`. A controller that has finished changes nothing in it."""
+FEW = 3
+"""Most changes in the last :data:`LAST` seconds that still count as at rest."""
+BACK_OFF = 10.0
+"""Cluster seconds after which a controller that has ended runs again; each time twice as long, as a kubelet does it."""
+TIRED = 4
+"""After so many ends it is not started any more."""
+LATE, LATELY = 3.0, 30.0
+"""A controller that ends after the lab has fallen so many seconds behind, within so many, is not blamed for it: with
+client-go's defaults a leader that can't renew its Lease for 10 s exits (tools/leaderelection)."""
+CUT_OFF = 120.0
+"""Cluster seconds for which a member can't be reached."""
+MAY_LAG = 600.0
+"""Seconds of ours that a run may take longer than its cluster seconds."""
+TICK = 0.5
+"""Seconds between two looks at a controller that has a clock of its own, and at its cluster: dozens run at once."""
+ACCOUNT = "/var/run/secrets/kubernetes.io/serviceaccount"
+SIGNS = ("/leases", "/events")
+"""Parts of the URLs by which a controller only says that it lives, and what it has done: no changes."""
+OWN_NOTES = ("/nodes/", "/namespaces/default/")
+"""Parts of the URLs of other changes that do nothing to ovn-central: faults come there last."""
+
+_OF_MEMBERS = re.compile(
+    r"^exec |/(pods|nodes|poddisruptionbudgets)\b|/apps/.*/(ovn-central|ovs-ovn|kube-ovn-controller)\b"
+)
+"""Requests that may change a member, its files, its pod or the lists of addresses."""
+SAME_MOMENT = 60.0
+"""Cluster seconds within which the same harm in two runs counts as one."""
+WITH_WEBHOOKS = ("MutatingWebhookConfiguration", "ValidatingWebhookConfiguration", "CustomResourceDefinition")
+KEPT = ("HOME", "KUBECONFIG", "PATH")
+"""Variables of the sandbox that manifests do not change."""
+LONGEST_LOG = 16 * 1024**2
+"""Bytes of a controller's output that are kept, from its end."""
+
+STALE = 45.0
+"""Cluster seconds without an event: after so many client-go notices that a connection is dead (readIdleTimeoutSeconds
+and pingTimeoutSeconds in k8s.io/apimachinery, pkg/util/net/http.go)."""
+
+FAULTS = {
+    "killed": "the controller is killed after",
+    "answer-lost": "the controller gets no answer to",
+    "stale": f"watches tell the controller nothing for {STALE:.0f} s from",
+    "crash": "the leader of nb crashes before",
+    "cut-off": "the leader of nb is cut off for two minutes before",
+    "second": "a second instance of the controller runs, from the beginning on; its first change is",
+}
+_TIMES = re.compile(r"\d+(?::\d\d)+|\d+ s\b")
+GOLDEN = (1 + math.sqrt(5)) / 2
+"""Its multiples, without what is before the point, are spread evenly."""
+OF_SERVERS = ("crash", "cut-off")
+"""Faults that may cost a majority by themselves."""
+
+
+@dataclass(frozen=True, slots=True)
+class Controller:
+    """``command`` is a line for a shell, which runs in ``directory``."""
+
+    command: str
+    directory: Path
+    manifests: Path | None = None
+
+    @property
+    def program(self) -> Path:
+        """Raises :class:`BadInput` if it is not here."""
+        words = [word for word in shlex.split(self.command) if "=" not in word]
+        name = words[0] if words else ""
+        found = shutil.which(self.directory / name if "/" in name else name)
+        if found is None:
+            raise BadInput(f"there is no program {name!r}", todo="--controller './manager OPTIONS'")
+        return Path(found).absolute()
+
+    @property
+    def is_python(self) -> bool:
+        """Whether its clock can be the cluster's."""
+        if self.program.name.startswith("python"):
+            return True
+        with self.program.open("rb") as file:
+            return b"python" in file.readline(200) and file.seek(0) == 0 and file.read(2) == b"#!"
+
+    def surroundings(self, lab: Stage, pod: ControllerPod) -> list[str]:
+        """bubblewrap's options for what it finds: its directory without hidden names, its virtual environment, and what
+        its ``pod`` has."""
+        program, found = self.program, list[str]()
+        if self.directory in (Path.home(), Path("/")):
+            raise BadInput(f"{self.directory} is no place for a controller", todo="type this in its own directory")
+        for path in sorted(self.directory.iterdir()):
+            if path.is_symlink():
+                found += ["--symlink", str(path.readlink()), str(path)]
+            elif not path.name.startswith("."):
+                found += ["--ro-bind", str(path), str(path)]
+        needed = sandbox.environment(program) or [str(program)]
+        for name in [*needed, *([str(self.manifests)] if self.manifests else [])]:
+            found += ["--ro-bind", name, name]
+        token = lab.server.token_for(pod.namespace, pod.account) if pod.account else lab.server.token
+        lab.server.write_kubeconfig(lab.folder / KUBECONFIG, sandbox.API, token)
+        authority = (lab.folder / KUBECONFIG).with_suffix(".crt").read_text()
+        known = {"token": token, "ca.crt": authority, "namespace": pod.namespace}
+        files = {**pod.files, **{f"{ACCOUNT}/{name}": text.encode() for name, text in known.items()}}
+        for number, (name, content) in enumerate(files.items()):
+            (lab.folder / f"mounted-{number}").write_bytes(content)
+            found += ["--ro-bind", str(lab.folder / f"mounted-{number}"), name]
+        found += ["--dir", str(self.directory), "--chdir", str(self.directory)]
+        variables = {name: value for name, value in pod.variables.items() if name not in KEPT}
+        variables |= {"KUBERNETES_SERVICE_HOST": HOST, "KUBERNETES_SERVICE_PORT": str(sandbox.API)}
+        variables |= {"PYTHONHASHSEED": "0", "PYTHONPATH": "/lab/inside", "PYTHONUNBUFFERED": "1"}
+        if isinstance(lab.times, DrivenTimes):
+            found += ["--ro-bind", str(lab.folder / "clock"), "/lab/clock"]
+        return found + [word for name, value in variables.items() for word in ("--setenv", name, value)]
+
+
+class Hit(NamedTuple):
+    """A fault of :data:`FAULTS` at the controller's change ``number``."""
+
+    fault: str
+    number: int
+    what: str
+
+    def __str__(self) -> str:
+        return f"{FAULTS[self.fault]} change {self.number} ({self.what})"
+
+
+class Reason(NamedTuple):
+    """Why a run ended badly: in one word, in words, and what the controller had asked for last. ``seconds``: how long a
+    database took no writes, from ``at`` on, counted from the event's beginning. ``node``: the one that hangs."""
+
+    end: str
+    words: str
+    last: str
+    seconds: float = 0.0
+    at: float = 0.0
+    node: str = ""
+
+    def is_like(self, other: Reason) -> bool:
+        """Whether it is the same harm, at about the same moment."""
+        same = (self.end, _TIMES.sub("", self.words)) == (other.end, _TIMES.sub("", other.words))
+        return same and abs(self.at - other.at) <= SAME_MOMENT
+
+
+@dataclass(frozen=True, slots=True)
+class Ran:
+    """``reasons``: the worst first. ``digest`` is the same for runs in which the same happened. ``seen`` has for each
+    change's number what the cluster was like then, and what the controller knew. ``account``: whose rights it had, and
+    ``refused`` what these did not allow. ``happened``: the steps of the event."""
+
+    hit: Hit | None
+    reasons: tuple[Reason, ...]
+    changes: tuple[Asked, ...]
+    output: str
+    digest: str
+    seconds: float
+    stopped: bool = False
+    seen: Mapping[int, str] = field(default_factory=dict)
+    account: str = ""
+    refused: tuple[str, ...] = ()
+    happened: tuple[tuple[float, str], ...] = ()
+    left_out: tuple[str, ...] = ()
+    """Objects of its manifests that a lab does not have."""
+    webhooks: tuple[str, ...] = ()
+    """Objects of its manifests, or that it made, which name a webhook: a lab calls none."""
+    began: float = 0.0
+    """When the event began."""
+
+
+def suspects(changes: Sequence[Asked]) -> list[Asked]:
+    """The changes that can be the cause of a bad end."""
+    return [one for one in changes if _OF_MEMBERS.search(one.what)]
+
+
+def places(changes: Sequence[Asked]) -> list[Hit]:
+    """Each fault at each change, those to ovn-central first; the first few have as many faults as they can, at changes
+    from all over the run."""
+    ordered = sorted(changes, key=lambda one: (_is_note(one), one.number * GOLDEN % 1))
+    kinds = [*FAULTS]
+    found = [
+        Hit(kinds[(at + turn) % len(kinds)], one.number, one.what)
+        for turn in range(len(kinds))
+        for at, one in enumerate(ordered)
+    ]
+    seconds = [hit for hit in found if hit.fault == "second"]  # they are all the same
+    return [hit for hit in found if hit.fault != "second" or hit is seconds[0]]
+
+
+class _Instances:
+    """The processes of a controller. One that ends runs again, as in a pod."""
+
+    def __init__(self, lab: Stage, controller: Controller, stack: ExitStack) -> None:
+        self.ends: list[int] = []
+        self.is_over = False
+        """Whether no instance is to run any more."""
+        self._lab = lab
+        self._controller = controller
+        self._stack = stack
+        self._lags = deque[tuple[float, float]]()
+        """For the last looks: our time, and how far the cluster's was behind it."""
+        self._path = f"/lab/programs:/lab/plugins:{shlex.quote(str(controller.program.parent))}"
+        self._output = stack.enter_context((lab.folder / "output").open("ab"))
+        self.left_out: Sequence[str] = ()
+        self.pod = ControllerPod(lab.cluster.spec.namespace)
+        self._options = controller.surroundings(lab, self.pod)
+        if controller.manifests is not None:
+            self._install(controller.manifests)
+            self._options = controller.surroundings(lab, self.pod)
+
+    def start(self, command: str = "") -> sandbox.Sandbox:
+        words = ["sh", "-c", f"PATH={self._path}:$PATH; exec {command or self._controller.command}"]
+        opened = sandbox.opened(self._lab.folder, words, self._options, self._output.fileno())
+        box = self._stack.enter_context(opened)
+        self._lab.begin(box)
+        if isinstance(self._lab.times, DrivenTimes):  # others than kubectl have the cluster's clock
+            self._lab.times.connected = lambda: any(one.kubectls for one in self._lab.boxes)
+        return box
+
+    def look(self) -> None:
+        """Start again what has ended."""
+        now = time.monotonic()
+        self._lags.append((now, now - self._lab.cluster.now()))
+        while self._lags[0][0] < now - LATELY:
+            self._lags.popleft()
+        for box in [*self._lab.boxes]:
+            code = box.process.poll()
+            if code is not None and not self.is_over:
+                late = self._lags[-1][1] - min(lag for _, lag in self._lags)
+                self._lags = deque([self._lags[-1]])
+                self._lab.server.do(partial(self._lab.times.skip, min(BACK_OFF * 2 ** len(self.ends), 300.0)))
+                if late > LATE and not isinstance(self._lab.times, DrivenTimes):
+                    os.write(self._output.fileno(), f"ovnswap: the lab was {late:.0f} s late: no crash\n".encode())
+                else:
+                    self.ends.append(code)
+                self._lab.boxes.remove(box)
+                self.start()
+
+    def _install(self, path: Path) -> None:
+        """Apply the manifests at ``path``, and take the controller's pod from them. Raises :class:`BadInput`."""
+        lab, namespace = self._lab, self._lab.cluster.spec.namespace
+        if (path / "kustomization.yaml").is_file():
+            objects = objects_in(self._kubectl(f"kustomize {shlex.quote(str(path))} 2>/tmp/e || ! cat /tmp/e"), path)
+        else:
+            objects = objects_at(path)
+        with reading(str(path)):
+            self.pod = pod_of(objects, self._controller.program.name, namespace)
+            rounds, self.left_out = for_a_lab(objects, {one.kind for one in lab.server.objects.resources}, namespace)
+        file = lab.folder / "manifests.json"
+        self._options += ["--ro-bind", str(file), "/lab/manifests.json"]
+        for items in filter(None, rounds):
+            file.write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": items}, default=str))
+            self._kubectl("apply --validate=false --server-side --force-conflicts -f /lab/manifests.json >/dev/null")
+
+    def _kubectl(self, words: str) -> str:
+        """What kubectl prints in the sandbox. Raises :class:`BadInput` with that if it fails."""
+        box = self.start(f"sh -c {shlex.quote(f'kubectl {words}')}")
+        code, said = box.process.wait(), (self._lab.folder / "output").read_text(encoding="utf-8", errors="replace")
+        self._lab.boxes.remove(box)
+        self._output.truncate(0)
+        if code:
+            seen = f"kubectl can't apply {self._controller.manifests}"
+            raise BadInput(seen, why=" ".join(said.split())[:500], todo="correct --manifests")
+        return said
+
+
+def run(
+    controller: Controller | None,
+    event: Event,
+    spec: ClusterSpec,
+    hit: Hit | None = None,
+    seed: int | None = None,
+    stopped: Callable[[], bool] = lambda: False,
+    until: int | None = None,
+) -> Ran:
+    """Play ``event`` on a fresh lab, in which ``controller`` runs; None: nobody does anything about it. After its first
+    ``until`` :func:`suspects` it is ended for good. Raises :class:`BadInput` where there is no sandbox."""
+    began = time.monotonic()
+    if controller is not None:
+        sandbox.require()
+    driven = controller is None or controller.is_python
+    with stage(spec, seed, partial(DrivenTimes, in_turn=True) if driven else Times) as lab, ExitStack() as stack:
+        if isinstance(lab.times, DrivenTimes):
+            lab.times.show(lab.folder / "clock")
+        else:
+            lab.times.tick = TICK
+        running = _Instances(lab, controller, stack) if controller is not None else None
+        follower = _Follower(lab, running, hit, until)
+        begun = list[float]()
+        ends = _begin(lab, event, begun, () if driven else follower.changes)
+        if running is not None:
+            for _ in range(2 if hit is not None and hit.fault == "second" else 1):
+                running.start()
+        may_lag = MAY_LAG if driven else math.inf  # else only a busy machine holds the cluster's time back
+        while not (over := ends()) and time.monotonic() - began < lab.cluster.now() + may_lag and not stopped():
+            if running is None or running.is_over:
+                lab.boxes.clear()
+                lab.server.do(partial(lab.times.skip, 10.0))
+            elif len(running.ends) > TIRED:
+                break
+            else:
+                running.look()
+                time.sleep(0.05 if driven else TICK)
+        lab.boxes.clear()
+        stack.close()
+        changes = tuple(follower.changes)
+        died = running.ends[hit is not None :] if running is not None else []
+        start = sum(begun)
+        calm = 0.0 if hit and hit.fault in OF_SERVERS else math.inf if leaves_majority(event, spec.members) else start
+        found = _reasons(lab, changes, died, calm=calm, over=over or bool(died) or stopped())
+        reasons = tuple(one._replace(at=one.at - start) if one.at else one for one in found)
+        text = repr([[(one.at, one.what, one.by) for one in changes], reasons, lab.books.infrastructure.happened])
+        digest = hashlib.sha256(text.encode()).hexdigest()[:12]
+        with (lab.folder / "output").open("rb") as file:
+            file.seek(max(0, file.seek(0, os.SEEK_END) - LONGEST_LOG))
+            output = file.read().decode(errors="replace")
+        return Ran(
+            *(hit, reasons, changes, output, digest, time.monotonic() - began, stopped(), follower.seen),
+            account=f"{running.pod.namespace}/{running.pod.account}" if running and running.pod.account else "",
+            refused=tuple(str(act) for _, act in lab.server.access.refused),
+            began=start,
+            left_out=tuple(running.left_out) if running else (),
+            webhooks=_webhooks(lab),
+            happened=tuple(lab.books.infrastructure.happened),
+        )
+
+
+def _webhooks(lab: Stage) -> tuple[str, ...]:
+    """The objects that name a webhook, which a lab never calls."""
+    return tuple(
+        f"{kind} {one['metadata']['name']}"
+        for kind in WITH_WEBHOOKS
+        for one in lab.cluster.kube.store.list(kind)
+        if one.get("webhooks") or (one.get("spec", {}).get("conversion") or {}).get("webhook")
+    )
+
+
+def _reasons(lab: Stage, changes: Sequence[Asked], died: Sequence[int], *, calm: float, over: bool) -> Iterator[Reason]:
+    """Why the run ended badly, the worst first. ``died``: exit codes of a controller that ended by itself, but for one
+    end after a fault. ``calm``: until when no fault and no event explains an outage."""
+    now, last = lab.cluster.now(), _last(changes, math.inf)
+    nodes = [one["metadata"] for one in lab.cluster.kube.store.list("Node")]
+    judged: Judged = lab.server.do(lab.books.end)
+    for words in (*judged.end.lost, *judged.end.violations):
+        if not is_disorder(words):
+            yield Reason("unsafe", words, last)
+    outages = list[Reason]()
+    for database in DATABASES:
+        losses = [one.at for one in judged.recording.margins[database] if one.servers is None or one.servers < 0]
+        for since, until in (gap for gap in judged.history.gaps(database) if gap[1] < calm):
+            lost, seconds = next((at for at in losses if since <= at < until), None), until - since
+            if lost is not None:
+                words = f"{database} loses its majority at {clock(lost)}, and takes no writes for {seconds:.0f} s"
+                outages.append(Reason("unsafe", words, _last(changes, lost), seconds, lost))
+            elif seconds > LONGEST_STALL:
+                words = f"{database} takes no writes for {seconds:.0f} s, from {clock(since)} on"
+                outages.append(Reason("unsafe", words, _last(changes, since), seconds, since))
+    yield from sorted(outages, key=lambda one: one.at)
+    for meta in nodes:
+        if "deletionTimestamp" in meta:
+            words = f"Node {meta['name']} is deleted, and nobody takes its finalizers: {', '.join(meta['finalizers'])}"
+            yield Reason("hangs", words, last, node=meta["name"])
+    if died:
+        yield Reason("crashes", f"the controller ended {len(died)} times, with exit code {died[-1]}", last)
+    if not over:
+        yield Reason("restless", f"the controller never waits: {now:.0f} s of the cluster took {MAY_LAG:.0f} s", last)
+    nb, sb = (sorted(judged.end.members.get(database.value, ())) for database in DATABASES)
+    if nb and sb and nb != sb:
+        yield Reason("stuck", f"nb and sb have different members: {', '.join(nb)} and {', '.join(sb)}", last)
+    for words in (*judged.end.problems, *filter(is_disorder, judged.end.violations)):
+        yield Reason("stuck", words, last)
+    late = sum(one.at > now - LAST for one in changes)
+    if late > FEW:
+        yield Reason("restless", f"{late} changes in the last {LAST:.0f} s, though nothing happens", last)
+
+
+def _begin(lab: Stage, event: Event, begun: list[float], changes: Sequence[Asked]) -> Callable[[], bool]:
+    """Let the event come, note in ``begun`` when, and say when its time is over. It waits for a rollout, and for a
+    pause in ``changes``: on a busy machine a program with its own clock takes minutes to start."""
+    machines, kube, ends = lab.books.infrastructure, lab.cluster.kube, list[float]()
+    latest = kube.now() + CALM + INSTALLS
+
+    def come() -> None:
+        pods = lab.cluster.view().pods_of(CENTRAL)
+        rolls = len({pod.template for pod in pods}) > 1 or not all(pod.ready for pod in pods)
+        starts = bool(changes) and changes[-1].at > lab.cluster.now() - CALM
+        if (starts or (rolls and not lab.cluster.spec.begin)) and kube.now() < latest:
+            kube.clock.call_later(10.0, come)
+            return
+        machines.play(event)
+        begun.append(lab.cluster.now())
+
+    def look() -> None:
+        if begun and machines.over and not ends:
+            ends.append(kube.now() + RESTS)
+            if isinstance(lab.times, DrivenTimes):
+                lab.times.until = ends[0]
+
+    lab.times.passed.append(look)
+    lab.server.do(lambda: kube.clock.call_later(CALM, come))
+    return lambda: bool(ends) and ends[0] - kube.now() < 1e-6  # less than the clocks of labs know
+
+
+def _last(changes: Sequence[Asked], until: float) -> str:
+    """The controller's last request before that; one about ovn-central, if there is any."""
+    asked = sorted((one for one in changes if one.at <= until), key=lambda one: (not _is_note(one), one.at))
+    return f"{short(asked[-1].what)}, at {clock(asked[-1].at)}" if asked else "none"
+
+
+def _is_note(asked: Asked) -> bool:
+    return any(part in asked.what for part in OWN_NOTES)
+
+
+class _Follower:
+    """Numbers the controller's requests, lets the fault come at its number, and collects the requests that changed
+    something: an object's version, or what a command in a pod can reach. To apply the same object again is how
+    controllers work, and changes nothing. After ``until`` :func:`suspects` the controller is ended."""
+
+    def __init__(self, lab: Stage, running: _Instances | None, hit: Hit | None, until: int | None) -> None:
+        self.changes: list[Asked] = []
+        self.seen: dict[int, str] = {}
+        self._lab, self._running, self._hit, self._until = lab, running, hit, until
+        self._open: dict[int, tuple[Asked, int]] = {}
+        """Requests that are being carried out, by the server's number: with ours, and the objects' version before."""
+        self._silent = ""
+        lab.server.before_change, lab.server.after_change = self._before, self._after
+
+    def _before(self, asked: Asked) -> None:
+        if not asked.what.startswith("exec ") and any(part in asked.what for part in SIGNS):
+            return
+        lab, number = self._lab, len(self.seen) + 1
+        pods = [pod for pod in lab.cluster.view().pods_of(CENTRAL) if pod.active]
+        ready = f"{sum(pod.ready for pod in pods)} of {len(pods)} pods of ovn-central were Ready"
+        self.seen[number] = f"{ready}; {self._silent if lab.server.objects.silent else 'its watches were up to date'}"
+        fault = self._fault(number)
+        if fault == "stale":
+            lab.server.objects.fall_silent(STALE)
+            self._silent = f"its watches were stale since {clock(asked.at)}, when {ready}"
+        elif fault in OF_SERVERS and (pair := lab.cluster.view().leader(Database.NB)):
+            lab.cluster.inject(Fault(FaultKind.CRASH if fault == "crash" else FaultKind.PARTITION, (pair[0],)))
+            if fault == "cut-off":
+                lab.cluster.arm(FaultPlan((TimedFault(CUT_OFF, Fault(FaultKind.HEAL)),)))
+        lab.server.objects.refresh()
+        self._open[asked.number] = replace(asked, number=number), lab.server.objects.version
+
+    def _after(self, asked: Asked) -> None:
+        if asked.number not in self._open or self._running is None or self._running.is_over:
+            return
+        change, version = self._open.pop(asked.number)
+        written = {one.item["metadata"]["name"] for one in self._lab.server.objects.since(version)}
+        if change.what.startswith(("PATCH ", "PUT ")):
+            written &= {*change.what.split("/")}  # others may have written meanwhile
+        if written or change.what.startswith("exec "):
+            self.changes.append(change)
+        self._running.is_over = len(suspects(self.changes)) == self._until
+        if self._running.is_over or self._fault(change.number) == "killed":
+            for box in self._lab.boxes:
+                box.kill()
+        if self._fault(change.number) == "answer-lost":
+            raise ConnectionResetError
+
+    def _fault(self, number: int) -> str:
+        return self._hit.fault if self._hit is not None and self._hit.number == number else ""

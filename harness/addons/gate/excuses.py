@@ -1,0 +1,33 @@
+"""Why a run that stayed stuck after a fault does not count against a procedure."""
+
+from __future__ import annotations
+
+from harness.addons.gate.result import Story
+from harness.rehearsal.control_run import Controls
+from harness.rehearsal.faults import catalogue as fault_catalogue
+from harness.rehearsal.faults.catalogue import OperatorFault
+from harness.rehearsal.single_run import Verdict
+
+NOT_DONE = "L2: neither done nor refused"
+"""The words for a run that stopped half-way. Anything else that is wrong at its end has words of its own."""
+
+
+def excuse(story: Story, verb: str, controls: Controls | None = None) -> str:
+    """Why a run that ended badly after a fault does not count, in words; "" if it counts. ``controls`` are those of
+    other stories, which need not be made again."""
+    run, hits = story.shortest, story.shortest.case.hits
+    if story.verdict is not Verdict.STUCK or len(hits) != 1:
+        return ""
+    hands, is_lost = fault_catalogue.named(hits[0].trouble).hands, hits[0].trouble == "node-loss"
+    is_own = hits[0].node == run.case.wanted.node
+    if run.case.wanted.given is not None and run.ends[-1:] == ("stopped",):  # only our procedures are made anew
+        if hands is OperatorFault.KICKS:
+            return "it stops where automation kicks a member: somebody has to end that first"
+        if is_lost and not is_own:
+            return f"it stops where {hits[0].node} lost its power for good: that member has to be replaced first"
+    if hands is not None:
+        return ""
+    # The pod of a dead node stays until its kubelet answers (Kubernetes documentation, Pod Lifecycle).
+    if verb == "repair" and is_lost and is_own and all(reason.startswith(NOT_DONE) for reason in run.reasons):
+        return "the node that is repaired lost its power for good: no repair can be done, and nothing else is wrong"
+    return (controls or Controls()).reason(run)

@@ -1,0 +1,68 @@
+"""``ovnswap gate PROGRAM --mutants``: mistakes in the text of a program, which lint or a run without a fault shows."""
+
+from __future__ import annotations
+
+import re
+from collections import Counter
+from collections.abc import Iterator
+from contextlib import suppress
+from dataclasses import replace
+from functools import partial
+from pathlib import Path
+
+from harness.addons.gate import script_campaign as as_is
+from harness.addons.gate.engine import Settings
+from harness.addons.gate.mutation.runs import EQUIVALENT, LINT, LIVES, RUN, MutantResult
+from harness.addons.gate.mutation.scoring import Score, Tell, counted, sample
+from harness.addons.gate.subject import Subject, certain
+from harness.addons.runbooks.execution.script_run import run
+from harness.addons.runbooks.formats.source_file import command_of
+from harness.errors import BadInput
+from harness.rehearsal.case import Case
+from harness.rehearsal.worker_pool import ordered_map
+
+NOTHING = {"bash": ":", "sh": ":", "python3": "pass"}
+"""What does nothing, by the program that runs the text."""
+UNREADABLE = re.compile(r"(?i)syntax *error|unexpected|missing separator")
+
+
+def mutants(data: bytes, lines: list[int], nothing: str) -> Iterator[tuple[str, bytes]]:
+    """Each of ``lines`` left out, or after the next one."""
+    whole = data.decode(errors="replace").splitlines(keepends=True)
+    for at in lines:
+        line, after = whole[at - 1], whole[at : at + 1]
+        empty = re.sub(r"\S.*", nothing, line) if nothing else ""
+        for kind, changed in (("drop", [empty, *after]), ("later", [*after, line])):
+            yield f"{kind} line {at}", "".join([*whole[: at - 1], *changed, *whole[at + 1 :]]).encode()
+
+
+def score(subject: Subject, settings: Settings, tell: Tell) -> Score:
+    """Mutants of the lines that change something, as far as there is time. Raises :class:`BadInput` for a program that
+    can't be run, or goes wrong without a mistake."""
+    over, path = partial(settings.over, settings.clock()), Path(subject.file)
+    case = as_is.case_of(path, subject.base, None, subject.arguments)
+    healthy = run(path, case.spec, arguments=subject.arguments)
+    if healthy.faults or not healthy.changes:
+        raise BadInput(f"{path} has no run in order", why=healthy.faults[0] if healthy.faults else "it changes nothing")
+    lines = sorted({one.line for one in healthy.changes if one.line and not one.file})
+    todo = [*mutants(subject.data, lines, NOTHING.get(command_of(path, subject.data.decode(errors="replace"))[0], ""))]
+    fates = ordered_map(partial(_tried, subject, case), sample(todo, settings.runs), settings.jobs, over)
+    return counted(subject.label, fates, len(todo), settings, over, tell)
+
+
+def _tried(subject: Subject, case: Case, mutant: tuple[str, bytes]) -> MutantResult:
+    name, data = mutant
+    rules = [Counter[str](), Counter[str]()]
+    with suppress(BadInput):
+        rules = [Counter(one.rule for one in certain(text, subject.file)) for text in (subject.data, data)]
+    if more := rules[1] - rules[0]:
+        return MutantResult(name, LINT, ", ".join(sorted(more)), 0, case)
+    for runs, moved in enumerate((False, True), 1):
+        ran = as_is.Script(Path(subject.file), subject.arguments, data).run(
+            replace(case, seed=runs - 1 or None, moved=moved)
+        )
+        if UNREADABLE.search(ran.output):
+            return MutantResult(name, EQUIVALENT, "it is no program", runs, case)
+        if wrong := ran.faults or (ran.stall or ())[1:]:
+            return MutantResult(name, RUN, wrong[0], runs, replace(case, moved=moved))
+    return MutantResult(name, LIVES, "", 2, case)

@@ -1,0 +1,96 @@
+"""Replays a simulated failure on real ovsdb-server processes, and decides whether the replay confirms it."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from dataclasses import replace
+
+from harness import executors
+from harness.addons.gate.first_failure import first_failed_step
+from harness.addons.gate.result import Story
+from harness.cluster.recording import Recording
+from harness.errors import OvnswapError, WaitTimeout
+from harness.invariants.procedure import WorstMargin
+from harness.rehearsal import single_run
+from harness.rehearsal.case import Case
+from harness.rehearsal.rebind import elsewhere
+from harness.rehearsal.single_run import RunSummary, Verdict
+from harness.rehearsal.statistics import broken_by, kind_of
+from harness.tape import Source
+from harness.util.signals import Halted, Stop, breakable
+
+MIN_REPLAY_SECONDS = 120.0
+SLOWDOWN = 1.5
+"""A replay can take this much longer than its simulation predicts."""
+
+
+def replay(story: Story, case: Case, time_scale: float, budget: float | None, stop: Callable[[], bool]) -> Story:
+    """Run ``case`` on real servers and return ``story`` with the result, or with the reason why there is none.
+
+    If the gate has a time ``budget``, a replay that takes much longer than expected is stopped.
+    """
+    if reason := executors.unavailable("ovsdb"):
+        return replace(story, replayed=f"not run on real servers: {reason}")
+    case = replace(case, spec=replace(case.spec, time_scale=time_scale)).under(Source())
+    simulated = story.played or single_run.recorded(story.shortest.case)[1]
+    story = replace(story, played=simulated)
+    expected = (simulated.ended - simulated.began) * time_scale
+    seconds = None if budget is None else max(MIN_REPLAY_SECONDS, SLOWDOWN * expected)
+    try:
+        with _time_limit(stop, seconds), breakable():
+            real, recording = single_run.recorded(elsewhere(case, "ovsdb"), "ovsdb")
+    except Halted:
+        if stop() or seconds is None:
+            return replace(story, replayed="not run on real servers: interrupted")
+        return replace(story, replayed=f"on real servers: inconclusive: the replay timed out after {seconds:.0f} s")
+    except (OvnswapError, WaitTimeout, OSError) as error:
+        return replace(story, replayed=f"not run on real servers: {error}")
+    return replace(story, real=real, recording=recording, mismatch=find_mismatch(story, real, recording))
+
+
+@contextmanager
+def _time_limit(stop: Callable[[], bool], seconds: float | None) -> Iterator[None]:
+    if seconds is None or not isinstance(stop, Stop):  # Only the command line installs the alarm handler.
+        yield
+        return
+    stop.limit(time.monotonic() + seconds)
+    try:
+        yield
+    finally:
+        stop.limit(None)
+
+
+def find_mismatch(story: Story, real: RunSummary, recording: Recording) -> str:
+    """Return why the run ``real`` does not confirm ``story``, or "" if the same property failed.
+
+    Real servers also fail for unrelated reasons, such as timeouts on an overloaded machine.
+    """
+    if real.verdict in (Verdict.DONE, Verdict.VOID):
+        return "the failure did not occur"
+    stopped_at = first_failed_step(recording)
+    if story.verdict is not Verdict.UNSAFE and story.shortest.case.wanted.procedure != "script":
+        # Any timeout leaves a run incomplete, so the step identifies this kind of failure.
+        simulated = first_failed_step(story.played or single_run.recorded(story.shortest.case)[1])
+        here, there = (f"step {step.number}" if step else "no step" for step in (simulated, stopped_at))
+        if here != there:
+            return f"{there} failed, but {here} failed in the simulator"
+        if story.verdict is real.verdict is Verdict.REFUSED:
+            return ""
+    expected, found = _failed_properties(story.shortest), _failed_properties(real)
+    if real.bad and expected[0] in found:
+        return ""
+    where = f", and the run stopped at step {stopped_at.number}" if stopped_at else ""
+    return f"a different check failed ({found[0]} instead of {expected[0]}){where}"
+
+
+def _failed_properties(run: RunSummary) -> list[str]:
+    """Return what failed, starting with the reported failure: a property's ID, or else the kind of health problem."""
+    found = []
+    for reason in run.reasons:
+        (name,) = broken_by(replace(run, reasons=(reason,)))
+        found.append(kind_of(reason) if name == run.verdict.value else name)
+    if run.case.wanted.procedure == "script" and run.verdict is Verdict.UNSAFE and run.lowest < 0:
+        found.insert(0, WorstMargin.id)  # Runs of scripts measure quorum directly, without this property.
+    return found or [run.verdict.value]

@@ -1,0 +1,125 @@
+"""A gate's verdict for GitHub: workflow commands that annotate lines, and the summary of a job.
+
+Sources: GitHub's documentation, "Workflow commands for GitHub Actions" (escapes; a step's summary has at most 1 MiB,
+and one that is larger is not shown at all).
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Sequence
+from html import escape
+
+from harness.addons.gate.report.text import TOLD, figures_line, headline, not_run, real_lines, replay_line, spoken
+from harness.addons.gate.result import GateResult
+from harness.addons.runbooks.lint import ERROR, WARNING, Finding
+from harness.report.rehearsal_text import story_lines
+from harness.util.quoting import clean
+
+SUMMARY_LIMIT = 1024 * 1024
+"""Bytes of a step's summary."""
+CUT = "\n\n(cut off here: the summary of a step has at most 1 MiB; the report has all)\n"
+BAD_SIGN = re.compile(r": (?:no(?:body leads| majority)$|writes stop)")
+FEW = 3
+"""Lines of a story in an annotation."""
+LONGEST_MESSAGE = 4000
+"""Characters of one annotation: what GitHub shows of it; the summary has the rest."""
+
+
+def annotated(all_found: Sequence[GateResult]) -> Iterator[str]:
+    """Yield workflow commands for each subject's causes and worst failure, and then for the other findings.
+
+    The order matters, because GitHub shows only ten annotations of a step.
+    """
+    for found in all_found:
+        yield from (_finding_annotation(found, cause) for cause in found.causes)
+        for story in found.stories[:1]:
+            happened = [line.strip() for line in story_lines(story.shortest)][:-1]
+            first = next((at for at, line in enumerate(happened) if BAD_SIGN.search(line)), len(happened) - 1)
+            more = len(found.stories) - 1
+            lines = [headline(story), *happened[max(0, first + 1 - FEW) : first + 1]]
+            lines += [f"and {more} more way{'s' * (more > 1)} to fail: see the summary"] if more else []
+            lines += [f"again: {replay_line(found, story.shortest.case)}", *filter(None, [story.lab_nodes])]
+            told = "\n".join(lines)[:LONGEST_MESSAGE]
+            yield _annotation("error", found, story.line or found.subject.line, story.verdict.value, told, story.file)
+        if (found.worse or found.slow) and not found.stories:
+            title = f"worse than {found.base}" if found.worse else "writes stop"
+            yield _annotation("error", found, found.subject.line, title, "\n".join(found.worse or [found.slow]))
+        if found.only_read:
+            yield _annotation("notice", found, found.subject.line, "read, not run", not_run(found))
+    for found in all_found:
+        yield from (_finding_annotation(found, finding) for finding in found.findings if finding not in found.causes)
+
+
+def _finding_annotation(found: GateResult, finding: Finding) -> str:
+    level = "error" if finding in found.errors else "warning" if finding.level in (ERROR, WARNING) else "notice"
+    message = f"{finding.seen}: {finding.why}. {finding.fix} ({finding.fact})"
+    return _annotation(level, found, finding.line, finding.rule, message, finding.file)
+
+
+def about_program(name: str, lines: Sequence[str], *, failed: bool) -> str:
+    """The annotation for a program that was to be run."""
+    where = f"file={_property(name)},line=1,title={_property('ovnswap gate: run as it is')}"
+    return f"::{'error' if failed else 'notice'} {where}::{_message(chr(10).join(lines)[:LONGEST_MESSAGE])}"
+
+
+def _annotation(level: str, found: GateResult, line: int, title: str, message: str, file: str = "") -> str:
+    where = [f"file={_property(file or found.subject.file)}", f"line={max(line, 1)}"] if found.subject.file else []
+    properties = ",".join([*where, f"title={_property(f'ovnswap gate: {title}')}"])
+    return f"::{level} {properties}::{_message(message)}"
+
+
+def _message(text: str) -> str:
+    return text.replace("%", "%25").replace("\r", "%0D").replace("\n", "%0A")
+
+
+def _property(text: str) -> str:
+    return _message(text).replace(":", "%3A").replace(",", "%2C")
+
+
+def summary(all_found: Sequence[GateResult], room: int = SUMMARY_LIMIT, programs: Sequence[str] = ()) -> str:
+    """The summary of a job in Markdown, of at most ``room`` bytes. ``programs``: lines about programs that ran."""
+    lines = ["## ovnswap gate", ""]
+    lines += ["| subject | verdict | runs | survives | longest stall | tolerates nothing | no majority |"]
+    lines += ["|---|---|---|---|---|---|---|"]
+    for found in all_found:
+        cells = [_cell(found.subject.label), f"**{spoken(found.verdict)}**", str(found.runs)]
+        cells += figures_line(found.figures).removeprefix("survives ").split(", ")
+        lines += [f"| {' | '.join(cells)} |"]
+    lines += [line for found in all_found for line in ("", *_section(found))]
+    text = "\n".join([*lines, *(_fenced(programs) if programs else ())]) + "\n"
+    data = text.encode()
+    if len(data) <= room:
+        return text
+    kept = data[: max(room - len(CUT.encode()), 0)].decode(errors="ignore")
+    kept = kept.rpartition("\n")[0]
+    if kept.count("```") % 2:
+        fence = "\n```"
+        kept = kept[: -len(fence)].rpartition("\n")[0] + fence
+    return (kept + CUT) if len((kept + CUT).encode()) <= room else ""
+
+
+def _section(found: GateResult) -> Iterator[str]:
+    yield from (f"### {_cell(found.subject.label)}: {spoken(found.verdict)}", "")
+    yield from (f"- line {cause.line}: `{cause.rule}`: {_cell(cause.seen)}" for cause in found.causes)
+    yield from (f"- {_cell(clean(reason))}" for reason in found.reasons)
+    if found.base_figures is not None:
+        yield f"- before ({_cell(found.base)}): {figures_line(found.base_figures)}"
+    if found.partial:
+        yield f"- partial: {_cell(found.partial)}"
+    if found.findings:
+        yield from ("", "| line | rule | level | seen | fix |", "|---|---|---|---|---|")
+        for one in found.findings:
+            yield f"| {one.line} | `{one.rule}` | {one.level} | {_cell(one.seen)} | {_cell(one.fix)} |"
+    for story in found.stories[:TOLD]:
+        yield from ("", f"<details><summary>{escape(headline(story), quote=False)}</summary>", "", f"On {story.shape}:")
+        yield from (*_fenced([*story_lines(story.shortest), *real_lines(story)]), "", "</details>")
+    yield from ("", f"verdict: {spoken(found.verdict)}")
+
+
+def _fenced(lines: Sequence[str]) -> list[str]:
+    return ["", "```text", *(line.replace("```", "'''") for line in lines), "```"]
+
+
+def _cell(text: str) -> str:
+    return escape(clean(text), quote=False).replace("|", "\\|").replace("\n", " ")

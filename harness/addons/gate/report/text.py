@@ -1,0 +1,288 @@
+"""A gate's verdict for people and as data."""
+
+from __future__ import annotations
+
+import re
+import shlex
+from collections.abc import Iterator, Sequence
+from dataclasses import asdict
+from itertools import islice
+from typing import Any
+
+from harness.addons.gate.cluster_matrix import ClusterVariant
+from harness.addons.gate.comparison import AT_ZERO_MORE, STALL_MORE, SURVIVED_LESS
+from harness.addons.gate.result import MAX_DETAILED_FAILURES, NOTHING, PASSED, Figures, GateResult, Story
+from harness.addons.runbooks.lint import ERROR, WAITS, Finding
+from harness.procedures.plan import API_VERSION
+from harness.rehearsal.campaign import Words
+from harness.rehearsal.case import Case
+from harness.rehearsal.receipt import FIRST_ROUND, LESS, SPOKEN
+from harness.report.rehearsal_text import replay, story_lines, subject, summary_data
+from harness.util.quoting import clean
+
+TOLD = MAX_DETAILED_FAILURES
+"""Stories that are told in full; the others are counted."""
+
+
+def gate_lines(all_found: Sequence[GateResult], *, details: bool = True) -> list[str]:
+    """For each subject its verdict, what comes next, and every way to fail. ``details``: also what happened, and all
+    that was tried."""
+    lines = [line for found in all_found for line in [*_one(found, details=details), ""]]
+    more = [] if details else ["more: use -v for the event log, or --report DIR for an HTML timeline"]
+    return [*lines[:-1], *more]
+
+
+def _one(found: GateResult, *, details: bool) -> Iterator[str]:
+    yield verdict_line(found)
+    if found.errors and found.subject.file and found.subject.stored is None:  # lint does not read saved plans.
+        arguments = ["--", *found.subject.arguments] if found.subject.arguments else []
+        yield f"next: {shlex.join(['ovnswap', 'lint', found.subject.file, *arguments])}"
+    elif found.stories:
+        yield f"next: {replay_line(found, found.stories[0].shortest.case)}"
+    yield ""
+    yield from (_finding_line(found, cause, details=details) for cause in found.causes)
+    for story in found.stories[:TOLD]:
+        yield from _failure_lines(found, story, details=details)
+    if len(found.stories) > TOLD:
+        yield f"and {len(found.stories) - TOLD} more ways to fail: -o json tells all"
+    for finding in found.findings:
+        if finding not in found.causes and (details or finding.level == ERROR or finding.rule == WAITS):
+            yield _finding_line(found, finding, details=details)
+    for refused in found.refused:
+        yield f"{place_of(found, refused.line, refused.file)}: not tried: {clean(refused.what)}"
+    if found.refused and found.verdict == NOTHING:
+        yield "next: leave these lines out to have the rest judged, or try them on a cluster that may break"
+    if found.runs:
+        yield f"figures: {figures_line(found.figures)}"
+    if found.base_figures is not None:
+        yield f"before: {figures_line(found.base_figures)} ({found.base})"
+    if found.only_read:
+        yield not_run(found)
+    if found.way:
+        yield f"how: {clean(found.way)}"
+    if not found.stages:
+        return
+    yield f"tried: {found.runs} runs on {len(found.shapes)} clusters{f'; {found.partial}' if found.partial else ''}"
+    if not details:
+        return
+    yield "run as it is" if found.way else f"plan: {found.digest}"
+    yield from (f"not on {shape}: {clean(reason)}" for shape, reason in found.unfit[:TOLD])
+    for stage in found.stages:
+        more = "" if stage.whole else ", a sample"
+        void = f", {stage.void} without effect" if stage.void else ""
+        yield f"{stage.name}: {stage.tried} runs {stage.words}{more}: {stage.bad} end badly{void}"
+    for story in found.tolerated[:TOLD]:
+        why = story.excuse or "with two faults a person may have to mend something"
+        runs = f"{story.count} runs end" if story.count > 1 else "1 run ends"
+        yield f"told: {runs} {story.verdict.value}: {clean(story.words)} (does not count: {why})"
+
+
+def _failure_lines(found: GateResult, story: Story, *, details: bool) -> Iterator[str]:
+    yield f"{place_of(found, story.line, story.file)}: {headline(story)}"
+    if details:
+        example, node = found.subject.example, story.shortest.case.wanted.node
+        other = example.node if example is not None and example.named and example.node != node else ""
+        yield f"  shortest, on {story.shape}{other and f'; {node} in place of {other}'}:"
+        yield from (f"    {line}" for line in story_lines(story.shortest))
+        yield f"  replay: {replay_line(found, story.shortest.case)}"
+        if story.lab_nodes:
+            yield f"  note: {story.lab_nodes}"
+    yield from islice(real_lines(story), None if details else 1)
+
+
+def _finding_line(found: GateResult, finding: Finding, *, details: bool) -> str:
+    place = f"{finding.file}:{finding.line}" if found.subject.file else f"step {finding.line}"
+    advice = f" ({clean(finding.why)}) -> {clean(finding.fix)}" if details else ""
+    return f"{place}: {finding.level}: {finding.rule}: {clean(finding.seen)}{advice}"
+
+
+def not_run(found: GateResult) -> str:
+    """Why a program was only read."""
+    name = clean(found.subject.file)
+    return f"read, not run: {name}: {clean(found.only_read).removeprefix(f'{name} ')}"
+
+
+def verdict_line(found: GateResult) -> str:
+    return f"verdict: {spoken(found.verdict)}: {found.subject.label}: {brief(found)}"
+
+
+def spoken(verdict: str) -> str:
+    """A verdict for people."""
+    return "inconclusive" if verdict == NOTHING else verdict
+
+
+def brief(found: GateResult) -> str:
+    """The reason for the verdict in one sentence: how many runs end badly, and other findings."""
+    bad = sum(story.count for story in found.stories)
+    calm = sum(stage.bad for stage in found.stages if stage.name in ("calm", "schedules")) if bad else 0
+    parts = [f"{bad or 'none'} of {found.runs} run{'s' * (found.runs != 1)} failed" if found.runs else "not run"]
+    parts[0] += f", {calm} of them without any fault" if calm else ""
+    parts += [found.missing] if found.verdict == NOTHING else []
+    if found.verdict == PASSED:
+        tried, cells = found.coverage
+        some = found.extent == LESS
+        many = f" ({tried:,} of {cells:,})" if some and cells else ""
+        parts.append(f"{'not ' * some}{SPOKEN[FIRST_ROUND]} was tried{many}")
+    rules = list(dict.fromkeys(one.rule for one in found.errors))
+    parts += [found.slow] if found.slow else []
+    parts += [*found.worse, *([f"lint finds {', '.join(rules)}"] if rules else [])]
+    return "; ".join(map(clean, parts))
+
+
+def figures_line(figures: Figures) -> str:
+    parts = [
+        f"survives {figures.survived:.1f} % of the runs",
+        f"longest stall {worst(figures.stall):.0f} s",
+        f"tolerates nothing for {worst(figures.at_zero):.0f} s",
+        f"no majority for {worst(figures.without):.0f} s",
+    ]
+    return ", ".join(parts)
+
+
+def worst(by_shape: Any) -> float:
+    """The largest value of all variants of the cluster."""
+    return max(by_shape.values(), default=0.0)
+
+
+def place_of(found: GateResult, line: int, file: str = "") -> str:
+    """``FILE:LINE`` of a runbook, or of a ``file`` that it calls; the label of one of our procedures."""
+    return f"{file or found.subject.file}:{line or found.subject.line}" if found.subject.file else found.subject.label
+
+
+def headline(story: Story) -> str:
+    """What goes wrong, how often and where, in one line."""
+    words = re.sub(r"^(\w+: )\d+ s: ", r"\1", clean(story.shortest.reasons[0]))
+    only = f"; only with Kube-OVN {story.release} (--kube-ovn names your release)" if story.release else ""
+    return f"{story.verdict.value}: {words}; {often(story)}{only}"
+
+
+def often(story: Story) -> str:
+    """How many runs end like ``story``, on how many clusters, in which stages."""
+    runs = f"{story.count} runs" if story.count > 1 else "1 run"
+    where = f" on {story.shapes} clusters" if story.shapes > 1 else ""
+    return f"{runs}{where} ({', '.join(story.stages)})"
+
+
+def replay_result(story: Story) -> str:
+    """Describe whether the replay on real servers confirms ``story``."""
+    return "confirmed: the same check failed" if story.is_confirmed else f"inconclusive: {clean(story.mismatch)}"
+
+
+def real_lines(story: Story) -> Iterator[str]:
+    """Yield the result of the replay on real servers, followed by its event log."""
+    if story.real is not None:
+        yield f"  on real servers: {replay_result(story)}"
+        yield from (f"    {line}" for line in story_lines(story.real))
+    elif story.replayed:
+        yield f"  {story.replayed}"
+
+
+def replay_line(found: GateResult, case: Case) -> str:
+    """The command that runs one case again."""
+    return replay(case, _words(found, case))
+
+
+def _words(found: GateResult, case: Case) -> Words:
+    one = found.subject
+    runs, verb, node = case.wanted.procedure == "script", one.verb if one.among_others else "", case.wanted.node
+    if not runs and (not one.file or case.wanted.given is None):
+        return Words(subject(case))
+    own = bool(case.spec.nodes) or (False if node else None)
+    return Words(one.file, one.froms, node=node, verb=verb, own=own, arguments=one.arguments)
+
+
+def gate_data(all_found: Sequence[GateResult]) -> dict[str, Any]:
+    return {
+        "apiVersion": API_VERSION,
+        "kind": "Gate",
+        "verdict": overall(all_found),
+        "thresholds": {
+            "survivedLessPercent": SURVIVED_LESS,
+            "stallMoreSeconds": STALL_MORE,
+            "toleranceZeroMoreSeconds": AT_ZERO_MORE,
+        },
+        "subjects": [_data(found) for found in all_found],
+    }
+
+
+def overall(all_found: Sequence[GateResult]) -> str:
+    verdicts = {found.verdict for found in all_found}
+    return "failed" if "failed" in verdicts else "nothing" if "nothing" in verdicts else "passed"
+
+
+def _data(found: GateResult) -> dict[str, Any]:
+    return {
+        "subject": found.subject.label,
+        "file": found.subject.file or None,
+        "verb": found.subject.verb,
+        "planDigest": found.digest,
+        "verdict": found.verdict,
+        "way": found.way or None,
+        "notRun": found.only_read or None,
+        "refused": [asdict(one) for one in found.refused],
+        "reasons": list(found.reasons),
+        "partial": found.partial or None,
+        "coverage": dict(zip(("cellsTried", "cells"), found.coverage, strict=True)),
+        "seconds": round(found.seconds, 1),
+        "shapes": [str(shape) for shape in found.shapes],
+        "unfit": [{"shape": str(shape), "reason": reason} for shape, reason in found.unfit],
+        "stages": [
+            {
+                "name": stage.name,
+                "tried": stage.tried,
+                "bad": stage.bad,
+                "withoutEffect": stage.void,
+                "whole": stage.whole,
+                "cpuSeconds": round(stage.cpu, 2),
+            }
+            for stage in found.stages
+        ],
+        "figures": _figures(found.figures),
+        "against": {"subject": found.base, "figures": _figures(found.base_figures), "worse": list(found.worse)}
+        if found.base_figures is not None
+        else None,
+        "findings": [asdict(one) for one in found.findings],
+        "stories": [_story_data(found, story) for story in found.stories],
+        "tolerated": [_story_data(found, story) for story in found.tolerated],
+    }
+
+
+def _figures(figures: Figures) -> dict[str, Any]:
+    return {
+        "survivedPercent": round(figures.survived, 2),
+        "longestStallSeconds": dict(figures.stall),
+        "secondsToleratingNothing": dict(figures.at_zero),
+        "secondsWithoutMajority": dict(figures.without),
+        "lowestTolerance": figures.lowest,
+    }
+
+
+def _story_data(found: GateResult, story: Story) -> dict[str, Any]:
+    return {
+        "verdict": story.verdict.value,
+        "what": story.words,
+        "count": story.count,
+        "stages": list(story.stages),
+        "shapes": story.shapes,
+        "shape": shape_data(story.shape),
+        "file": story.file or found.subject.file or None,
+        "line": story.line or None,
+        "excuse": story.excuse or None,
+        **summary_data(story.shortest, _words(found, story.shortest.case)),
+        "onRealServers": summary_data(story.real, _words(found, story.real.case))
+        if story.real is not None
+        else story.replayed or None,
+        "confirmedOnRealServers": story.is_confirmed,
+    }
+
+
+def shape_data(shape: ClusterVariant) -> dict[str, Any]:
+    return {
+        "members": shape.members,
+        "part": shape.part,
+        "anotherLeads": shape.moved,
+        "asIn": shape.like or None,
+        "kubernetes": ".".join(map(str, shape.versions.kubernetes)),
+        "kubeOvn": shape.versions.kube_ovn,
+        "ovs": shape.versions.ovs,
+    }

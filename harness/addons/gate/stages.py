@@ -1,0 +1,187 @@
+"""The stages of the gate, each with its cases, which are made when they are needed.
+
+Every stage goes through the clusters in turn, so that one that is cut off is a fair sample of all of them.
+"""
+
+from __future__ import annotations
+
+from collections import Counter, deque
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from dataclasses import dataclass, replace
+from functools import partial
+from itertools import chain, islice
+
+from harness.addons.gate.cluster_matrix import PROFILES, ClusterVariant
+from harness.addons.gate.corpus_stage import cases, known_scenarios
+from harness.addons.gate.subject import Subject
+from harness.cluster import Versions
+from harness.cluster.preflight import INTEGRITY_CHECK_RELEASES
+from harness.errors import BadInput, OvnswapError
+from harness.executor import WaitTimeout
+from harness.procedures.steps import Kick, Remove
+from harness.rehearsal.case import Case
+from harness.rehearsal.corpus import Entry
+from harness.rehearsal.faults import catalogue as fault_catalogue
+from harness.rehearsal.search import fault_plans, single_faults
+from harness.rehearsal.statistics import cells
+
+READS = 15.0
+"""Cluster seconds that a careful reader takes for each answer. The other kind of operator types without a pause."""
+NOT_SURVIVED = ("wipe", "stale-disk", "auto-kick", "reset", "helm", "reinstall")
+"""Faults that no procedure survives without a person (docs/rehearse.md), so the gate leaves them out."""
+DEPTH = 3
+"""The depth of every third schedule: priorities change this many less one times (PCT; harness.tape)."""
+SEEDS = 40
+"""Schedules with drawn delays and orders, for each cluster."""
+
+
+@dataclass(frozen=True, slots=True)
+class Tried:
+    """A case with the stage and the shape that it belongs to. ``cells``: how often a kind of fault can come at a step
+    there."""
+
+    stage: str
+    shape: ClusterVariant
+    case: Case
+    cells: int = 0
+
+
+Cases = Callable[[], Iterator[Tried]]
+
+
+@dataclass(frozen=True, slots=True)
+class Stage:
+    """``share`` of the time budget; ``cases`` makes the cases."""
+
+    name: str
+    share: float
+    words: str
+    cases: Cases
+
+
+def stages(
+    subject: Subject,
+    chosen: Sequence[ClusterVariant],
+    entries: Sequence[Entry] = (),
+    profiles: Sequence[Versions] = PROFILES,
+) -> tuple[Stage, ...]:
+    """All stages of a plan. ``entries`` are the known failures."""
+
+    def corpus() -> Iterator[Tried]:
+        return (Tried("corpus", *one) for one in cases(subject, known_scenarios(entries, subject.verb), profiles))
+
+    others = [partial(make, subject, chosen) for make in (schedules, faults, pairs)]
+    return in_order(partial(calm, subject, chosen), corpus, others[0], others[1], others[2], entries)
+
+
+def in_order(
+    calm: Cases, corpus: Cases, schedules: Cases, faults: Cases, pairs: Cases, entries: Sequence[Entry]
+) -> tuple[Stage, ...]:
+    """The stages with these cases: the cheap ones that say most come first."""
+    words = "in the situations of known failures" if entries else "in known failures: there is no corpus (--corpus DIR)"
+    return (
+        Stage("calm", 0.2, "without any fault, typed at once and by a reader", calm),
+        Stage("corpus", 0.1, words, corpus),
+        Stage("schedules", 0.15, "without any fault, with drawn delays and orders", schedules),
+        Stage("faults", 0.4, "with one fault, at every place", faults),
+        Stage("pairs", 0.15, "with two faults", pairs),
+    )
+
+
+def calm(subject: Subject, chosen: Sequence[ClusterVariant]) -> Iterator[Tried]:
+    for shape in chosen:
+        for pace in (0.0, READS):
+            yield Tried("calm", shape, subject.case(shape, pace=pace))
+
+
+def schedules(subject: Subject, chosen: Sequence[ClusterVariant]) -> Iterator[Tried]:
+    for seed in range(1, SEEDS + 1):
+        for shape in chosen:
+            case = subject.case(shape, seed, READS if seed % 2 else 0.0)
+            yield Tried("schedules", shape, replace(case, depth=DEPTH if seed % 3 == 0 else 0))
+
+
+def wanted_faults() -> list[fault_catalogue.NamedFault]:
+    return [trouble for name, trouble in fault_catalogue.FAULTS.items() if name not in NOT_SURVIVED]
+
+
+def faults(subject: Subject, chosen: Sequence[ClusterVariant]) -> Iterator[Tried]:
+    """Every single fault on each cluster where the procedure ends well without any. Clusters of the same size share the
+    first round, in which each kind of fault comes once at each step."""
+    sizes, begun = Counter(shape.members for shape in chosen), Counter[int]()
+
+    def single(shape: ClusterVariant) -> list[Tried]:
+        case, size = subject.case(shape), shape.members
+        found = fault_plans.in_rounds(single_faults.single_faults(case, _places(case), wanted_faults()))
+        count = len(cells(found))
+        at = count * begun[size] // sizes[size]
+        begun[size] += 1
+        return [Tried("faults", shape, one, count) for one in [*found[at:count], *found[:at], *found[count:]]]
+
+    return in_turn(single, chosen)
+
+
+def pairs(subject: Subject, chosen: Sequence[ClusterVariant]) -> Iterator[Tried]:
+    """Two faults, as a covering array."""
+
+    def two(shape: ClusterVariant) -> Iterator[Tried]:
+        case = subject.case(shape)
+        if surveyed := _places(case):
+            yield from (Tried("pairs", shape, one) for one in fault_plans.pairs(case, surveyed, wanted_faults()))
+
+    return in_turn(two, chosen)
+
+
+def _places(case: Case) -> list[single_faults.Place]:
+    try:
+        return single_faults.survey(case)
+    except (OvnswapError, WaitTimeout):
+        return []
+
+
+def in_turn(of: Callable[[ClusterVariant], Iterable[Tried]], chosen: Sequence[ClusterVariant]) -> Iterator[Tried]:
+    """One case of each cluster in turn. The cases of a cluster are made when its turn comes."""
+    waiting = deque(chain.from_iterable(map(of, [shape])) for shape in chosen)
+    while waiting:
+        made = waiting.popleft()
+        for one in islice(made, 1):
+            yield one
+            waiting.append(made)
+
+
+def fits(
+    subject: Subject, chosen: Sequence[ClusterVariant]
+) -> tuple[list[ClusterVariant], list[tuple[ClusterVariant, str]]]:
+    """Return the clusters on which to run the procedure, and the skipped clusters with the reason.
+
+    A cluster is not skipped if the procedure itself causes the refusal, so that the gate fails there.
+    """
+    fitting: list[ClusterVariant] = []
+    others: list[tuple[ClusterVariant, str]] = []
+    for shape in chosen:
+        try:
+            plan, _ = subject.plan(shape)
+        except BadInput as error:
+            others.append((shape, str(error)))
+            continue
+        release, kicks = shape.versions.kube_ovn, any(isinstance(step, Kick | Remove) for step in plan.steps)
+        if plan.refusals and not subject.causes_refusal(shape):
+            check = plan.refusals[0]
+            others.append((shape, f"refused: {check.id}: {check.seen}"))
+        elif subject.verb == "repair" and kicks and release in INTEGRITY_CHECK_RELEASES:  # NODE_IPS stays as it is
+            why = f"Kube-OVN {release} deletes a database that has fewer servers than NODE_IPS lists: upgrade it first"
+            others.append((shape, why))
+        else:
+            fitting.append(shape)
+    return fitting, others
+
+
+def fitting_shapes(
+    subject: Subject, profiles: Sequence[Versions]
+) -> tuple[list[ClusterVariant], list[tuple[ClusterVariant, str]]]:
+    """:func:`fits` for all of a subject's shapes. Raises :class:`OvnswapError` if it fits no cluster at all."""
+    fitting, unfit = fits(subject, subject.shapes(profiles))
+    if not fitting:
+        shape, reason = unfit[0]
+        raise OvnswapError(f"{subject.label} can't be tried on any cluster: {shape}: {reason}", todo="ovnswap lint")
+    return fitting, unfit

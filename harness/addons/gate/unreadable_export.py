@@ -1,0 +1,40 @@
+"""The gate's verdict for an exported plan with an edit that cannot be simulated."""
+
+from __future__ import annotations
+
+from harness.addons.gate.result import GateResult, figures
+from harness.addons.gate.subject import Subject
+from harness.addons.runbooks.command_table import Unclear
+from harness.addons.runbooks.formats import exported_plans as plan_export
+from harness.addons.runbooks.formats import source_file
+from harness.addons.runbooks.lint.rules import unclear_findings
+
+
+def reject_unreadable_export(data: bytes, name: str) -> GateResult | None:
+    """Return a failed result with a finding for each edit that is not understood, or None if there is no such edit.
+
+    Nothing is run, because a run without the edit would say nothing about the file.
+    """
+    text = source_file.decode(data, name)
+    if (export := plan_export.read(text, None)) is not None:
+        verb, unclear = export[0].verb, export[2]
+    elif mark := plan_export.PLAN.search(text):
+        line = text.count("\n", 0, mark.start()) + 1
+        verb, unclear = "", [Unclear(line, mark[0], "this comment exactly as ovnswap plan wrote it")]
+    else:
+        return None
+    if not unclear:
+        return None
+    return GateResult(
+        subject=Subject(name, verb, file=name, line=1, data=data),
+        digest="",
+        findings=tuple(unclear_findings(name, unclear)),
+        shapes=(),
+        unfit=(),
+        stages=(),
+        stories=(),
+        tolerated=(),
+        figures=figures(()),
+        seconds=0.0,
+        only_read=f"the effect of line {unclear[0].line} is not known",
+    )

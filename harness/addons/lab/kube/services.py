@@ -1,0 +1,110 @@
+"""Services: their addresses and ports, and the pods behind them."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from ipaddress import ip_network
+
+from fake_kube import api_errors as answers
+from fake_kube import resources, selectors
+from fake_kube.cluster import Cluster
+from fake_kube.objects import Object, Phase, uid
+from harness.cluster import CENTRAL
+
+SERVICES = {"ovn-nb": 6641, "ovn-sb": 6642, "ovn-northd": 6643}
+"""Kube-OVN's services and their ports. The pod behind each has the label SERVICE-leader."""
+RANGE = ip_network("10.96.0.0/16")
+
+
+def _usual(kube: Cluster) -> Object:
+    later = {"internalTrafficPolicy": "Cluster"} if kube.kubernetes.version >= (1, 22) else {}
+    return {**later, "ipFamilies": ["IPv4"], "ipFamilyPolicy": "SingleStack"}
+
+
+def first_services(kube: Cluster) -> Iterator[Object]:
+    """That of the API server, and Kube-OVN's (charts/kube-ovn/templates/nb-svc.yaml and its neighbours)."""
+    yield _service("default", "kubernetes", 1, {"name": "https", "port": 443, "targetPort": 6443}, _usual(kube))
+    for number, (name, port) in enumerate(SERVICES.items(), start=11):
+        more = _usual(kube) | {"selector": {"app": CENTRAL, f"{name}-leader": "true"}}
+        yield _service(kube.namespace, name, number, {"name": name, "port": port, "targetPort": port}, more)
+
+
+def _service(namespace: str, name: str, number: int, port: Object, more: Object) -> Object:
+    spec: Object = {
+        "clusterIP": str(RANGE[number]),
+        "clusterIPs": [str(RANGE[number])],
+        "ports": [port | {"protocol": "TCP"}],
+    }
+    spec |= {"sessionAffinity": "None", "type": "ClusterIP", **more}
+    meta = {"name": name, "namespace": namespace}
+    return {"apiVersion": "v1", "kind": "Service", "metadata": meta, "spec": spec, "status": {"loadBalancer": {}}}
+
+
+def allocated(kube: Cluster, item: Object, old: Object) -> Object:
+    """A Service with its address and node ports; ``old`` is {} for a new one. Raises Refusal for an address that it
+    can't have."""
+    spec, before = item["spec"], old.get("spec", {})
+    if spec.get("type") == "ExternalName" or spec == before:
+        return item
+    others = [one["spec"] for one in kube.store.list("Service")]
+    taken = [one.get("clusterIP") for one in others]
+    address = spec.get("clusterIP") or before.get("clusterIP")
+    if not address:
+        address = next(one for one in map(str, map(RANGE.__getitem__, range(40_001, 2**16))) if one not in taken)
+    elif address not in ("None", before.get("clusterIP")):
+        why = "provided IP is already allocated" if address in taken else ""
+        why = why if address.startswith("10.96.") else "the provided network does not match the current range"
+        if why:
+            said = f'spec.clusterIPs: Invalid value: ["{address}"]: failed to allocate IP {address}: {why}'
+            raise answers.invalid(resources.SERVICES, item["metadata"].get("name", ""), said)
+    spec = _usual(kube) | spec | {"clusterIP": address, "clusterIPs": [address]}
+    if spec["type"] in ("NodePort", "LoadBalancer"):
+        used = {port.get("nodePort") for one in (spec, *others) for port in one.get("ports", ())}
+        free = (number for number in range(30086, 32768) if number not in used)
+        had = {port["port"]: port.get("nodePort") for port in before.get("ports", ())}
+        ports = [{"nodePort": had.get(port["port"]) or next(free), **port} for port in spec["ports"]]
+        spec = {"externalTrafficPolicy": "Cluster", **spec, "ports": ports}
+    return {**item, "spec": spec}
+
+
+def slices(kube: Cluster) -> Iterator[Object]:
+    """Who is behind each Service that has a selector."""
+    for service in kube.store.list("Service"):
+        meta, spec = service["metadata"], service["spec"]
+        if not spec.get("selector"):
+            continue
+        chosen = selectors.by_labels(selectors.written({"matchLabels": spec["selector"]}))
+        pods = [pod for pod in kube.pods.values() if pod.phase is Phase.RUNNING and pod.address and chosen(pod.item)]
+        pods = [pod for pod in pods if pod.item["metadata"]["namespace"] == meta["namespace"]]
+        ends = [
+            {
+                "addresses": [pod.address],
+                "conditions": {"ready": pod.ready and not pod.terminating},
+                "nodeName": pod.node,
+                "targetRef": {"kind": "Pod", "name": pod.item["metadata"]["name"], "namespace": meta["namespace"]},
+            }
+            for pod in pods
+        ]
+        made = {key: meta[key] for key in ("name", "namespace", "creationTimestamp")}
+        made |= {"uid": uid("EndpointSlice", meta["uid"]), "labels": {"kubernetes.io/service-name": meta["name"]}}
+        own = (one for pod in pods[:1] for box in pod.item["spec"]["containers"] for one in box.get("ports", ()))
+        named, ports = {one.get("name"): one["containerPort"] for one in own}, list[Object]()
+        for port in spec.get("ports", ()):  # a Service may call a port of its pods by its name
+            number = port["targetPort"] if isinstance(port["targetPort"], int) else named.get(port["targetPort"])
+            ports.append(
+                {key: port[key] for key in ("name", "protocol") if key in port} | {"port": number or port["port"]}
+            )
+        found = {"metadata": made, "addressType": "IPv4", "endpoints": ends, "ports": ports}
+        yield {"apiVersion": "discovery.k8s.io/v1", "kind": "EndpointSlice", **found}
+
+
+def endpoints(kube: Cluster) -> Iterator[Object]:
+    """The older form of :func:`slices`."""
+    for one in slices(kube):
+        ready = [end for end in one["endpoints"] if end["conditions"]["ready"]]
+        addresses = [
+            {"ip": end["addresses"][0], "nodeName": end["nodeName"], "targetRef": end["targetRef"]} for end in ready
+        ]
+        meta = {key: part for key, part in one["metadata"].items() if key != "labels"}
+        subsets = {"subsets": [{"addresses": addresses, "ports": one["ports"]}]} if addresses else {}
+        yield {"apiVersion": "v1", "kind": "Endpoints", "metadata": meta | {"uid": uid(meta["uid"])}, **subsets}

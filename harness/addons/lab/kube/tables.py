@@ -1,0 +1,284 @@
+"""What ``kubectl get`` prints: the API server makes the cells, kubectl only lines them up (kubernetes/kubernetes,
+pkg/printers/internalversion, and apimachinery's util/duration for ages)."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Callable, Mapping, Sequence
+from itertools import product
+from typing import Any, NamedTuple
+
+from fake_kube import selectors
+from fake_kube.objects import Object
+from harness.addons.lab.kube import jsonpath
+from harness.cluster.kube_objects import moment
+from harness.cluster.kube_objects import reason as pod_reason
+
+NONE = "<none>"
+ROLE = "node-role.kubernetes.io/"
+_SECONDS = {"s": 1, "m": 60, "h": 3600, "d": 86400, "y": 365 * 86400}
+_AGES = (
+    *((120, "s"), (600, "ms"), (3 * 3600, "m"), (8 * 3600, "hm"), (48 * 3600, "h"), (8 * 86400, "dh")),
+    *((2 * _SECONDS["y"], "d"), (8 * _SECONDS["y"], "yd"), (math.inf, "y")),
+)
+"""Below so many seconds an age is written with these units."""
+
+
+class Column(NamedTuple):
+    """``wide``: only with ``-o wide``."""
+
+    name: str
+    cell: Callable[[Object, float], object]
+    wide: bool = False
+
+
+def duration(seconds: float) -> str:
+    """apimachinery's HumanDuration."""
+    whole = int(seconds)
+    if whole < 0:
+        return "0s" if whole >= -1 else "<invalid>"
+    units = next(units for limit, units in _AGES if whole < limit)
+    big, rest = divmod(whole, _SECONDS[units[0]])
+    small = rest // _SECONDS[units[-1]]
+    return f"{big}{units[0]}" + f"{small}{units[-1]}" * bool(small)
+
+
+def _since(text: str | None, now: float) -> str:
+    at = moment(text)
+    return duration(now - at) if at is not None else "<unknown>"
+
+
+def _at(*path: str, otherwise: object = 0) -> Callable[[Object, float], object]:
+    """What stands at ``path`` of the object."""
+
+    def cell(one: Object, _now: float) -> object:
+        found: Any = one
+        for word in path:
+            found = (found or {}).get(word)
+        return found if found is not None else otherwise
+
+    return cell
+
+
+def _pairs(labels: Mapping[str, str] | None) -> str:
+    return ",".join(f"{key}={value}" for key, value in sorted((labels or {}).items())) or NONE
+
+
+def _pod_ready(one: Object, _now: float) -> object:
+    states = one.get("status", {}).get("containerStatuses") or []
+    ready = sum(bool(state.get("ready")) and "running" in state.get("state", {}) for state in states)
+    return f"{ready}/{len(one['spec']['containers'])}"
+
+
+def _restarts(one: Object, now: float) -> object:
+    states = one.get("status", {}).get("containerStatuses") or []
+    count = sum(state.get("restartCount", 0) for state in states)
+    ended = [(state.get("lastState") or {}).get("terminated", {}).get("finishedAt") for state in states]
+    last = max(filter(None, ended), default=None)
+    return f"{count} ({_since(last, now)} ago)" if count and last else str(count)
+
+
+def _node_status(one: Object, _now: float) -> object:
+    ready = next((c["status"] for c in one["status"].get("conditions", ()) if c["type"] == "Ready"), None)
+    closed = one["spec"].get("unschedulable")
+    return {"True": "Ready", None: "Unknown"}.get(ready, "NotReady") + (",SchedulingDisabled" if closed else "")
+
+
+def _roles(one: Object, _now: float) -> object:
+    labels = one["metadata"].get("labels") or {}
+    return ",".join(sorted(key.removeprefix(ROLE) for key in labels if key.startswith(ROLE))) or NONE
+
+
+def _ports(one: Object, _now: float) -> object:
+    forms = ((port, "{port}:{nodePort}" if "nodePort" in port else "{port}") for port in one["spec"].get("ports", ()))
+    return ",".join(f"{form}/{{protocol}}".format(**port) for port, form in forms) or NONE
+
+
+def _old_ends(one: Object, _now: float) -> object:
+    parts = (product(part.get("addresses", ()), part.get("ports", ())) for part in one.get("subsets") or ())
+    return ",".join(f"{address['ip']}:{port['port']}" for part in parts for address, port in part) or NONE
+
+
+def _path(name: str, path: str, otherwise: str = "", *, wide: bool = False, is_date: bool = False) -> Column:
+    """A column with what kubectl's jsonpath finds; a list ends without its last comma."""
+
+    def cell(one: Object, now: float) -> object:
+        try:
+            found = jsonpath.find(path, one).removesuffix(",")
+        except (LookupError, TypeError):
+            found = ""
+        return _since(found, now) if found and is_date else found or otherwise
+
+    return Column(name, cell, wide)
+
+
+NAME, AGE = (
+    Column("Name", _at("metadata", "name")),
+    _path("Age", "{.metadata.creationTimestamp}", "<unknown>", is_date=True),
+)
+READY = Column("Ready", lambda one, _: f"{one['status'].get('readyReplicas', 0)}/{one['spec'].get('replicas', 1)}")
+DATA = Column("Data", lambda one, _: len(one.get("data") or {}))
+IMAGES = (
+    _path("Containers", "{range .spec.template.spec.containers[*]}{.name},{end}", wide=True),
+    _path("Images", "{range .spec.template.spec.containers[*]}{.image},{end}", wide=True),
+    Column("Selector", lambda one, _: selectors.written(one["spec"]["selector"]), True),
+)
+BINDING = (
+    NAME,
+    _path("Role", "{.roleRef.kind}/{.roleRef.name}"),
+    AGE,
+    _path("Users", "{.subjects[?(@.kind=='User')].name}", wide=True),
+    _path("Groups", "{.subjects[?(@.kind=='Group')].name}", wide=True),
+    _path("ServiceAccounts", "{range .subjects[?(@.kind=='ServiceAccount')]}{.namespace}/{.name} {end}", wide=True),
+)
+COLUMNS: Mapping[str, Sequence[Column]] = {
+    "Pod": (
+        NAME,
+        Column("Ready", _pod_ready),
+        Column(
+            "Status",
+            lambda one, _: "Terminating" if one["metadata"].get("deletionTimestamp") else pod_reason(one) or "Running",
+        ),
+        Column("Restarts", _restarts),
+        AGE,
+        Column("IP", _at("status", "podIP", otherwise=NONE), True),
+        Column("Node", _at("spec", "nodeName", otherwise=NONE), True),
+        Column("Nominated Node", _at("status", "nominatedNodeName", otherwise=NONE), True),
+        Column("Readiness Gates", lambda *_: NONE, True),
+    ),
+    "Node": (
+        NAME,
+        Column("Status", _node_status),
+        Column("Roles", _roles),
+        AGE,
+        Column("Version", _at("status", "nodeInfo", "kubeletVersion", otherwise="")),
+        _path("Internal-IP", "{.status.addresses[?(@.type=='InternalIP')].address}", NONE, wide=True),
+        Column("External-IP", lambda *_: NONE, True),
+        Column("OS-Image", _at("status", "nodeInfo", "osImage"), True),
+        Column("Kernel-Version", _at("status", "nodeInfo", "kernelVersion"), True),
+        Column("Container-Runtime", _at("status", "nodeInfo", "containerRuntimeVersion"), True),
+    ),
+    "Deployment": (
+        NAME,
+        READY,
+        Column("Up-to-date", _at("status", "updatedReplicas")),
+        Column("Available", _at("status", "availableReplicas")),
+        AGE,
+        *IMAGES,
+    ),
+    "DaemonSet": (
+        NAME,
+        Column("Desired", _at("status", "desiredNumberScheduled")),
+        Column("Current", _at("status", "currentNumberScheduled")),
+        Column("Ready", _at("status", "numberReady")),
+        Column("Up-to-date", _at("status", "updatedNumberScheduled")),
+        Column("Available", _at("status", "numberAvailable")),
+        Column("Node Selector", lambda one, _: _pairs(one["spec"]["template"]["spec"].get("nodeSelector"))),
+        AGE,
+        *IMAGES,
+    ),
+    "ReplicaSet": (
+        NAME,
+        Column("Desired", _at("spec", "replicas")),
+        Column("Current", _at("status", "replicas")),
+        Column("Ready", _at("status", "readyReplicas")),
+        AGE,
+        *IMAGES,
+    ),
+    "Event": (
+        Column("Last Seen", lambda one, now: _since(one.get("lastTimestamp") or one.get("eventTime"), now)),
+        Column("Type", _at("type")),
+        Column("Reason", _at("reason")),
+        Column("Object", lambda one, _: f"{one['involvedObject']['kind'].lower()}/{one['involvedObject']['name']}"),
+        Column("Message", _at("message")),
+    ),
+    "Service": (
+        NAME,
+        Column("Type", _at("spec", "type", otherwise="ClusterIP")),
+        Column("Cluster-IP", _at("spec", "clusterIP", otherwise=NONE)),
+        Column("External-IP", lambda *_: NONE),
+        Column("Port(s)", _ports),
+        AGE,
+        Column("Selector", lambda one, _: _pairs(one["spec"].get("selector")), True),
+    ),
+    "EndpointSlice": (
+        NAME,
+        Column("AddressType", _at("addressType")),
+        _path("Ports", "{range .ports[*]}{.port},{end}"),
+        _path("Endpoints", "{range .endpoints[*].addresses[*]}{@},{end}", "<unset>"),
+        AGE,
+    ),
+    "Endpoints": (NAME, Column("Endpoints", _old_ends), AGE),
+    "Namespace": (NAME, Column("Status", _at("status", "phase", otherwise="Active")), AGE),
+    "ConfigMap": (NAME, DATA, AGE),
+    "Secret": (NAME, Column("Type", _at("type", otherwise="Opaque")), DATA, AGE),
+    "Lease": (NAME, Column("Holder", _at("spec", "holderIdentity", otherwise="")), AGE),
+    **dict.fromkeys(("RoleBinding", "ClusterRoleBinding"), BINDING),
+    **dict.fromkeys(
+        ("Role", "ClusterRole", "CustomResourceDefinition"),
+        (NAME, _path("Created At", "{.metadata.creationTimestamp}")),
+    ),
+    "ServiceAccount": (NAME, Column("Secrets", lambda one, _: len(one.get("secrets") or ())), AGE),
+    "StatefulSet": (NAME, READY, AGE, *IMAGES[:2]),
+    "CronJob": (
+        NAME,
+        _path("Schedule", "{.spec.schedule}"),
+        _path("Timezone", "{.spec.timeZone}", NONE),
+        Column("Suspend", lambda one, _: str(one["spec"]["suspend"])),
+        Column("Active", lambda one, _: len(one["status"].get("active", ()))),
+        _path("Last Schedule", "{.status.lastScheduleTime}", NONE, is_date=True),
+        AGE,
+    ),
+    "ComponentStatus": (
+        NAME,
+        _path("Status", "{.conditions[0].type}"),
+        _path("Message", "{.conditions[0].message}"),
+        _path("Error", ""),
+    ),
+    "PodDisruptionBudget": (
+        NAME,
+        _path("Min Available", "{.spec.minAvailable}", "N/A"),
+        _path("Max Unavailable", "{.spec.maxUnavailable}", "N/A"),
+        _path("Allowed Disruptions", "{.status.disruptionsAllowed}"),
+        AGE,
+    ),
+    "ControllerRevision": (
+        NAME,
+        _path("Controller", "daemonset.apps/{.metadata.ownerReferences[0].name}"),
+        Column("Revision", _at("revision")),
+        AGE,
+    ),
+}
+
+
+def columns(kind: str, version: Object | None = None) -> Sequence[Column]:
+    """``version``: of the CustomResourceDefinition of that kind."""
+    own = [
+        _path(one["name"], f"{{{one['jsonPath']}}}", wide=one.get("priority", 0) > 0, is_date=one["type"] == "date")
+        for one in (version or {}).get("additionalPrinterColumns", ())
+    ]
+    return (NAME, *own) if own else COLUMNS.get(kind, (NAME, AGE))
+
+
+def metadata(item: Object) -> Object:
+    return {"kind": "PartialObjectMetadata", "apiVersion": "meta.k8s.io/v1", "metadata": item["metadata"]}
+
+
+def table(columns: Sequence[Column], objects: Sequence[Object], now: float, *, version: str, whole: bool) -> Object:
+    """A Table of ``objects``; with ``whole`` each row has all of its object, not only its metadata. ``now``: seconds
+    since 1970."""
+    described = [
+        {"name": one.name, "type": "string", "format": "name" if one.name == "Name" else "", "priority": int(one.wide)}
+        for one in columns
+    ]
+    rows = [
+        {"cells": [column.cell(one, now) for column in columns], "object": one if whole else metadata(one)}
+        for one in objects
+    ]
+    return {
+        "kind": "Table",
+        "apiVersion": "meta.k8s.io/v1",
+        "metadata": {"resourceVersion": version},
+        "columnDefinitions": described,
+        "rows": rows,
+    }

@@ -1,0 +1,102 @@
+"""The nodes and the clock of a lab, for each backend that it can have."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable
+from typing import Any
+
+from fake_kube.kube_ovn import beside
+from fake_kube.profile import kube_ovn_profile
+from harness.addons.lab.clock import TICK, Times
+from harness.addons.lab.nodes.ovn_tools import Ovn
+from harness.addons.lab.protocols import LabCluster, Nodes, Sleep
+from harness.addons.lab.shell.filesystem import MachineTree, Tree
+from harness.addons.lab.shell.interpreter import Program
+from harness.executors.sim.executor import SimulatedExecutor
+
+AGE = 3600.0
+"""Cluster seconds that the cluster has run when somebody comes."""
+
+CONTROL_PLANE = ("node-role.kubernetes.io/control-plane", "node-role.kubernetes.io/master")
+"""Labels of its nodes; Kubernetes before 1.20 and after 1.23 has only one of them (kubeadm)."""
+
+STARTS = 60.0
+"""Cluster seconds in which their pods have to be Ready."""
+
+
+def prepare(cluster: LabCluster, age: float = AGE) -> None:
+    """Add what else Kube-OVN installs, and the labels of the control plane: the members are on its nodes. A simulated
+    cluster then runs for ``age`` cluster seconds; a real one would take as long."""
+    spec, store = cluster.spec, cluster.kube.store
+    with cluster.guard():
+        for item in beside(kube_ovn_profile(spec.versions.kube_ovn), spec.label):
+            store.create(item["kind"], cluster.kube.namespace, item)
+        for node in spec.node_names()[: spec.members]:
+            if cluster.kube.nodes.get(node) is not None:
+                store.patch("Node", "", node, {"metadata": {"labels": dict.fromkeys(CONTROL_PLANE, "")}})
+    if isinstance(cluster, SimulatedExecutor):
+        cluster.sleep(age)
+        cluster.count_from_now()
+    else:
+        cluster.wait(lambda: all(pod.ready for pod in cluster.view().pods), STARTS, "its pods to be Ready")
+
+
+def nodes_of(cluster: LabCluster) -> Nodes:
+    if isinstance(cluster, SimulatedExecutor):
+        return SimulatedNodes(cluster)
+    from harness.addons.lab.nodes.real import RealNodes
+    from harness.executors.ovsdb.executor import OvsdbExecutor
+
+    assert isinstance(cluster, OvsdbExecutor), "there are no others with a modelled Kubernetes"
+    return RealNodes(cluster)
+
+
+def times_of(cluster: LabCluster, speed: float) -> Times:
+    """``speed``: of a cluster whose time does not pass by itself."""
+    return Times(cluster, speed) if isinstance(cluster, SimulatedExecutor) else RealTimes(cluster)
+
+
+class SimulatedNodes:
+    """See :class:`harness.addons.lab.protocols.Nodes`."""
+
+    def __init__(self, cluster: SimulatedExecutor) -> None:
+        self._cluster = cluster
+        self._without = set[str]()
+        self._files = {one.name: MachineTree(one, cluster.spec.directory) for one in cluster.machines}
+
+    def files(self, node: str) -> Tree:
+        return self._files[node]
+
+    def new_files(self) -> Tree:
+        return Tree()
+
+    def programs(self, node: str, sleep: Sleep) -> dict[str, Program]:
+        return Ovn(self._cluster, self._cluster.machines.hosts[node], sleep, self._without).programs()
+
+
+class RealTimes(Times):
+    """Nobody has to let time pass. Servers take a while to answer, so whoever asks them does it on a thread."""
+
+    def __init__(self, cluster: LabCluster) -> None:
+        super().__init__(cluster, 1 / cluster.spec.time_scale)
+
+    def advance(self) -> None:
+        """Nothing."""
+
+    def skip(self, seconds: float) -> None:
+        self._cluster.sleep(seconds)
+
+    async def ask(self, question: Callable[[], Any]) -> Any:
+        return await asyncio.to_thread(question)
+
+    async def go(self) -> None:
+        async def again_and_again(calls: list[Callable[[], None]], *, ask_servers: bool) -> None:
+            while True:
+                for call in calls:
+                    await self.ask(call) if ask_servers else call()
+                await asyncio.sleep(TICK)
+
+        await asyncio.gather(
+            again_and_again(self.passed, ask_servers=False), again_and_again(self.looks, ask_servers=True)
+        )

@@ -1,0 +1,171 @@
+"""Nodes with real servers: OVN's own programs talk to them, and work on their files."""
+
+from __future__ import annotations
+
+import asyncio
+import re
+import subprocess
+import tempfile
+from collections.abc import Mapping
+from functools import partial
+from pathlib import Path
+
+from harness.addons.lab.nodes.ovn_tools import RESET, vsctl
+from harness.addons.lab.protocols import Sleep
+from harness.addons.lab.shell.filesystem import RUN, USUAL, Content, NoFile, Tree, as_bytes
+from harness.addons.lab.shell.interpreter import Call, Program, Unknown
+from harness.executors.ovsdb.executor import OvsdbExecutor
+from harness.executors.ovsdb.machine import Host
+
+PROGRAMS = ("ovn-appctl", "ovs-appctl", "ovn-nbctl", "ovn-sbctl", "ovsdb-client", "ovsdb-tool")
+VARIABLES = ("OVN_NB_DB", "OVN_SB_DB")
+"""What these programs read of a container's environment."""
+
+_PATHS = re.compile(r"(^-\w(?=/)|[=:,]|^)([^\s=:,]+)")
+
+
+class RealTree(Tree):
+    """Files below ``root``. Directories of ``elsewhere`` lie where that says; they can be emptied, not removed."""
+
+    def __init__(self, root: Path, elsewhere: Mapping[str, Path]) -> None:
+        super().__init__()
+        self._root = root
+        self._elsewhere = elsewhere
+        for folder in (*USUAL, *elsewhere):  # those that lie elsewhere are listed here, too
+            (root / folder.lstrip("/")).mkdir(parents=True, exist_ok=True)
+
+    def real(self, path: str) -> Path:
+        """Where ``path`` is, which is absolute and has no "..": so nobody gets out of the tree."""
+        for folder, place in self._elsewhere.items():
+            if path == folder or path.startswith(f"{folder}/"):
+                return place / path[len(folder) :].lstrip("/")
+        return self._root / path.lstrip("/")
+
+    def is_file(self, path: str) -> bool:
+        return self.real(path).exists() and not self.is_folder(path)
+
+    def is_folder(self, path: str) -> bool:
+        return self.real(path).is_dir()
+
+    def names(self, path: str) -> list[str]:
+        return sorted(one.name for one in self.real(path).iterdir())
+
+    def read(self, path: str) -> Content:
+        place = self.real(path)
+        try:
+            return b"" if place.is_socket() else place.read_bytes()
+        except OSError as error:
+            raise NoFile(error.strerror) from None
+
+    def write(self, path: str, content: Content) -> None:
+        try:
+            self.real(path).write_bytes(as_bytes(content))
+        except OSError as error:
+            raise NoFile(error.strerror) from None
+
+    def remove(self, path: str) -> None:
+        place = self.real(path)
+        if path in self._elsewhere:
+            return
+        if place.is_dir():
+            place.rmdir()
+        else:
+            place.unlink(missing_ok=True)
+
+    def make_folder(self, path: str) -> None:
+        self.real(path).mkdir(parents=True, exist_ok=True)
+
+    def rename(self, old: str, new: str) -> bool:
+        try:
+            self.real(old).rename(self.real(new))
+        except OSError:
+            return False
+        return True
+
+
+class RealNodes:
+    """See :class:`harness.addons.lab.protocols.Nodes`."""
+
+    def __init__(self, cluster: OvsdbExecutor) -> None:
+        self._cluster = cluster
+        self._hosts = cluster.machines.hosts
+        self._files = {
+            host.name: RealTree(
+                host.root / "files", {cluster.spec.directory: host.databases, RUN: host.run, "/var/log/ovn": host.log}
+            )
+            for host in self._hosts.values()
+        }
+        self._containers = 0
+
+    def files(self, node: str) -> Tree:
+        return self._files[node]
+
+    def new_files(self) -> Tree:
+        self._containers += 1
+        return RealTree(self._cluster.where() / "containers" / str(self._containers), {})
+
+    def programs(self, node: str, sleep: Sleep) -> dict[str, Program]:
+        host = self._hosts[node]
+        own = {"ovsdb-server": partial(_serve, host), "ovs-vsctl": partial(vsctl, self._cluster.kube, node)}
+        return {**dict.fromkeys(PROGRAMS, partial(_run, host)), **own}
+
+
+async def _serve(host: Host, call: Call) -> int:
+    """Start a server as with ``--detach``, but as a child of ours, which ends with the lab at the latest."""
+    if call.words in (["--version"], ["-V"]):
+        return await _run(host, call)
+    control = next((word[10:] for word in call.words if word.startswith("--unixctl=")), "")
+    if not control or "--detach" not in call.words:
+        raise Unknown("ovsdb-server: in this lab with --version, or --detach and --unixctl=")
+    call.words.remove("--detach")
+    process, _ = _start(host, call)
+    while process.poll() is None:
+        if call.shell.files.is_file(control):
+            return 0
+        await asyncio.sleep(0.02)
+    call.streams.err(process.communicate()[1])
+    return process.returncode
+
+
+def _start(host: Host, call: Call, typed: bytes = b"") -> tuple[subprocess.Popen[bytes], dict[str, str]]:
+    """The program itself, with real paths for those of the container; and these by the real ones. It reads ``typed``
+    from a file, in which ``ovsdb-client restore`` has to go back."""
+    files, shown = call.shell.files, dict[str, str]()
+
+    def real(path: str) -> str:
+        tree, there = files.place(path)
+        assert isinstance(tree, RealTree), "nodes and containers have no others here"
+        shown[str(tree.real(there))] = path
+        return str(tree.real(there))
+
+    def replaced(found: re.Match[str]) -> str:
+        path = found[2]
+        return found[1] + real(path) if path.startswith("/") or ".." in path.split("/") else found[0]
+
+    words = [call.name, *(_PATHS.sub(replaced, word) for word in call.words)]
+    variables = {name: _PATHS.sub(replaced, value) for name in VARIABLES if (value := call.shell.variables.get(name))}
+    for folder in ("/var/run/ovn", "/etc/ovn"):
+        if files.is_folder(folder):
+            real(folder)
+    with tempfile.TemporaryFile() as stdin:
+        stdin.write(typed)
+        stdin.seek(0)
+        pipe, here = subprocess.PIPE, Path(real(files.here))
+        return host.start(words, variables, stdin=stdin, stdout=pipe, stderr=pipe, directory=here), shown
+
+
+async def _run(host: Host, call: Call) -> int:
+    """Run a program to its end. What it says has the container's paths."""
+    if call.words == RESET:
+        return 0
+    typed = await call.streams.read() if "restore" in call.words else b""  # nothing else reads it
+    process, shown = _start(host, call, typed)
+    try:
+        out, err = await asyncio.to_thread(process.communicate)
+    finally:  # whoever typed it may have left
+        process.kill()
+    for place in sorted(shown, key=len, reverse=True):
+        out, err = (text.replace(place.encode(), shown[place].encode()) for text in (out, err))
+    for said, write in ((out, call.streams.out), (err, call.streams.err)):
+        write(host.network.shown(said.decode(errors="surrogateescape")).encode(errors="surrogateescape"))
+    return process.returncode if process.returncode >= 0 else 128 - process.returncode

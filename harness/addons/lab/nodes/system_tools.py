@@ -1,0 +1,99 @@
+"""Programs on a node of a lab: ``systemctl`` and ``crictl``, with which people restart it, its kubelet and containers,
+and ``ip``, which tells whether it is the right node."""
+
+from __future__ import annotations
+
+import re
+import shlex
+from functools import partial
+
+from fake_kube.objects import uid
+from harness.addons.lab.protocols import LabCluster
+from harness.addons.lab.shell.coreutils import parted
+from harness.addons.lab.shell.interpreter import Call, Program, Unknown
+from harness.cluster.addresses import split_list
+from harness.cluster.faults import Fault, FaultKind, FaultPlan, TimedFault
+from harness.procedures.steps import UpgradeChart
+
+BOOTS = 60.0
+"""Cluster seconds without power when a machine restarts."""
+
+
+def services(cluster: LabCluster, node: str) -> dict[str, Program]:
+    """The programs on ``node``."""
+    kube = cluster.kube
+
+    async def systemctl(call: Call) -> int:
+        options, words = parted(call.words)
+        verb, units = (words or [""])[0], [word.removesuffix(".service") for word in words[1:]]
+        verb = {"disable": "stop", "enable": "start"}.get(verb, verb) if "now" in options else verb
+        if verb in ("reboot", "poweroff", "halt"):
+            return power(back=verb == "reboot")
+        if verb == "daemon-reload" or (verb == "restart" and units in (["containerd"], ["crio"])):
+            return 0  # containers go on meanwhile (KillMode=process in containerd.service)
+        if units != ["kubelet"] or verb not in ("stop", "start", "restart"):
+            raise Unknown(
+                f"systemctl {' '.join(call.words)}: not in this lab (reboot, and stop, start and restart kubelet are)"
+            )
+        with cluster.guard():
+            if verb == "stop":
+                kube.node_down(node, frozen=True)  # containers go on without it
+            elif not kube.node_up(node) and verb == "restart":
+                kube.restart_kubelet(node)
+        return 0
+
+    def power(*, back: bool) -> int:
+        """The machine goes off at once, and with it whoever has asked for that."""
+        if back:
+            cluster.arm(FaultPlan((TimedFault(BOOTS, Fault(FaultKind.NODE_UP, (node,))),)))
+        cluster.inject(Fault(FaultKind.NODE_DOWN, (node,)))
+        return 0
+
+    async def reboot(call: Call) -> int:
+        return power(back=call.name == "reboot" or bool({"-r", "6"}.intersection(call.words)))
+
+    async def crictl(call: Call) -> int:
+        """A container that is stopped is started again by its kubelet. Only ovn-central's have a state here."""
+        options, words = parted(shlex.split(re.sub(r"(--\w+) (?=\w)", r"\1=", shlex.join(call.words))), "o")
+        verb, chosen = (words or [""])[0], words[1:]
+        if verb not in ("ps", "stop", "rm") or bool(chosen) is (verb == "ps"):
+            raise Unknown(f"crictl {' '.join(call.words)}: not in this lab (ps [--name=NAME], stop and rm ID are)")
+        with cluster.guard():
+            running = [pod for pod in kube.pods.values() if pod.node == node and pod.running]
+            here = {uid("container", pod.name).replace("-", "")[:13]: pod for pod in running}
+            names = {one: str(pod.item["spec"]["containers"][0]["name"]) for one, pod in here.items()}
+            if verb == "ps":
+                listed = {one: name for one, name in names.items() if options.get("name", "") in name}
+                lines = [*listed] if "q" in options else ["CONTAINER      STATE    NAME"]
+                lines += [] if "q" in options else [f"{one}  Running  {name}" for one, name in listed.items()]
+                call.lines(lines)
+            for one in chosen if verb == "stop" or "f" in options else ():
+                container = cluster.machines.containers.get(here[one].name) if one in here else None
+                if container is not None and not container.over:
+                    container.crash()
+        return 0
+
+    address = next(machine.address for machine in cluster.machines if machine.name == node)
+    ends = dict.fromkeys(("reboot", "shutdown", "poweroff", "halt", "init"), reboot)
+    others = {"helm": partial(_helm, cluster), "ip": partial(_ip, address)}
+    return {"systemctl": systemctl, "crictl": crictl, **others, **ends}
+
+
+async def _helm(cluster: LabCluster, call: Call) -> int:
+    """``helm upgrade`` of Kube-OVN's chart, which writes the lists and the replicas anew."""
+    text = " ".join(call.words)
+    if "upgrade" not in call.words or "ovn" not in text or re.search(r"(?i)\b(images?|tag)\b", text):
+        raise Unknown(f"helm {text}: not in this lab (an upgrade of Kube-OVN's chart with MASTER_NODES is)")
+    given = [("", ""), *re.findall(r"MASTER_NODES=(\{.*?\}|(?:\\,|[^\s,])*)(,[^\s=,]+(?![^\s,]))?", text)][-1]
+    if given[1]:  # helm, pkg/strvals/parser.go
+        return call.fail(f'failed parsing --set data: key "{given[1][1:]}" has no value')
+    UpgradeChart(split_list(given[0].strip("{}").replace("\\,", ","))).act(cluster, cluster.view())
+    return 0
+
+
+async def _ip(own: str, call: Call) -> int:
+    if call.words[:2] not in (["addr", "show"], ["a", "show"], ["address", "show"]):
+        raise Unknown(f"ip {' '.join(call.words)}: not in this lab (ip addr show [to ADDRESS] is)")
+    if call.words[2:] in ([], ["to", own]):
+        call.say(f"2: eth0: <BROADCAST,MULTICAST,UP,LOWER_UP> mtu 1500\n    inet {own}/24 scope global eth0\n")
+    return 0

@@ -1,0 +1,99 @@
+"""What became of a practice: a few lines for the terminal, and the page of ``apply --report``."""
+
+from __future__ import annotations
+
+import re
+import shlex
+from collections.abc import Sequence
+from dataclasses import replace
+from typing import NamedTuple
+
+from harness.addons.lab.kube.requests import Asked
+from harness.addons.lab.practice import Judged
+from harness.cluster import DATABASES
+from harness.cluster.recording import Attempt, RecordedStep
+from harness.report.page import Page, Run, Shown, Table
+from harness.report.page.svg import clock
+from harness.report.run_outcome import client_lines, end_lines, table_of
+from harness.report.wording import margin
+from harness.util.quoting import clean
+
+STALL = 10.0
+"""Cluster seconds without a write from which on it is said when, and what was typed before."""
+
+LONGEST = 100
+"""Characters of a command that are shown where it is only named."""
+
+_READS = re.compile(
+    r"kubectl ((-[^\s=]+=\S*|-[^\s=]+ \S+) )*"
+    r"(get|describe|logs|events?|api-resources|version|explain|wait|top|auth|cluster-info|config"
+    r"|diff|rollout (status|history)|ko (nb|sb) (status|dbstatus))\b"
+    r"|cluster/(status|cid|sid)|get-db-storage-status| (ls|cat) "
+)
+
+
+class Line(NamedTuple):
+    """Something that was done, at ``at`` cluster seconds."""
+
+    at: float
+    text: str
+
+    @property
+    def reads(self) -> bool:
+        """Whether it only looks, as far as its words tell."""
+        return _READS.search(self.text) is not None
+
+
+def short(text: str) -> str:
+    text = clean(text)
+    return text if len(text) <= LONGEST else f"{text[: LONGEST - 4]} ..."
+
+
+def line(at: float, words: Sequence[str]) -> Line:
+    return Line(at, shlex.join(words))
+
+
+def by_programs(asked: Sequence[Asked]) -> list[Line]:
+    """The changes that were asked for by controllers and other programs, kubectl apart."""
+    return [Line(one.at, f"{one.what} by {one.by}") for one in asked if one.number and not one.by.startswith("kubectl")]
+
+
+def lines(judged: Judged, typed: Sequence[Line], asked: Sequence[Line] = ()) -> list[str]:
+    """The verdict, as the last thing on the screen. ``asked``: changes of :func:`by_programs`."""
+    seconds = judged.history.stopped - judged.history.started
+    causes = [(one, "typed") for one in typed if not one.reads]
+    changes = f", {len(asked)} change{'s' * (len(asked) > 1)} by programs" if asked else ""
+    count = f"{len(typed)} command{'s' * (len(typed) != 1)} typed, {len(causes)} of which may change something"
+    found = [f"{judged.recording.verdict}: {count}{changes}; {seconds:.0f} cluster seconds"]
+    causes += [(one, "asked") for one in asked]
+    for database in DATABASES:  # when nobody could write, and the last change of a person or a program before that
+        for began, ended in judged.history.stalls(database, STALL):
+            last = max((cause for cause in causes if cause[0].at <= began + 1), default=None)
+            cause = f"; {last[1]} before: {short(last[0].text)}" if last is not None else ""
+            found.append(f"STALL:   {database} took no writes for {ended - began:.0f} s, from {clock(began)} on{cause}")
+    found += client_lines(judged.history, judged.end)
+    worst = ", ".join(f"{name} {margin(value)}" for name, value in judged.lowest.items())
+    found += [f"worst:   servers that could still have failed at the worst moment seen: {worst}"]
+    return found + end_lines(judged.end)
+
+
+def page(judged: Judged, typed: Sequence[Line], where: str, command: str) -> Page:
+    """``command`` is what opened the lab."""
+    changes = [one for one in typed if not one.reads]
+    ends = [*(one.at for one in changes[1:]), judged.recording.ended]
+    steps = tuple(
+        RecordedStep(number, short(one.text), (clean(one.text),), one.at, max(one.at, ended), "done")
+        for number, (one, ended) in enumerate(zip(changes, ends, strict=False), start=1)
+    )
+    recording = replace(judged.recording, attempts=(Attempt(steps, len(steps), ""),))
+    first, *rest = lines(judged, typed)
+    told = tuple((clock(one.at), short(one.text) if one.reads else clean(one.text)) for one in typed)
+    return Page(
+        title="Practice in a lab",
+        verdict=recording.verdict,
+        summary=first.partition(": ")[2],
+        facts=(("where", where),),
+        replay=(command,),
+        tables=(table_of(rest), Table("What was typed", ("at", "command"), told)),
+        runs=(Run("practice", (Shown(recording, where),)),),
+    )

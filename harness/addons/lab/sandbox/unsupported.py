@@ -1,0 +1,96 @@
+"""What a lab could not do for a script, and what its run is worth without that."""
+
+from __future__ import annotations
+
+import re
+import shlex
+from collections.abc import Iterable, Sequence
+from typing import TYPE_CHECKING
+
+from fake_kube.resources import Resource
+from harness.addons.cmdline import bash_grammar as grammar
+from harness.addons.cmdline import kubectl_options as kubectl
+from harness.addons.gate.result import Refused
+from harness.addons.lab.kube.requests import Asked
+from harness.addons.lab.sandbox.bubblewrap import RUN_ANOTHER
+
+if TYPE_CHECKING:
+    from tree_sitter import Node
+
+_OPTIONS = r"((-[^\s=]+=\S*|-[^\s=]+ \S+|-A) )*"
+_LOOKS = re.compile(
+    rf"(?:(?:{'|'.join(RUN_ANOTHER)})(?: -\S+| \d\S*| \w+=\S*)* )*(?:GET |kubectl {_OPTIONS}"
+    r"(get|describe|logs|events?|top|explain|version|auth|diff|cluster-info|api-\S+|rollout (status|history)|wait"
+    r"|ko (diagnose|trace|tcpdump|log|env-check))(?![\w-])"
+    r"|(systemctl|service) (status|is-\S+|show|cat|list-\S+)(?![\w-])"
+    r"|(crictl|ctr|docker|nerdctl|podman) (ps|pods|images|inspect\S*|logs|stats|info|version)(?![\w-])"
+    r"|ov[sn]-\w*ctl( --?\S+)* (\S+/)?(show|get|list|find|status|version|\S+-list)(?![\w-])(?!.* -- )"
+    r"|ip( -\S+)* (a|addr|address|l|link|r|route)( show\b.*|:|$)"
+    r"|(ls|cat|df|du|ps|free|uname|hostname|head|tail|wc|stat|id|uptime|dmesg|ss|netstat|ping|dig|nslookup"
+    r"|journalctl|pgrep|pidof)[ :]"
+    r"|helm (list|ls|status|get|history|search|show|template|diff)\b"
+    r"|curl (?!(?i:.*(reset|reboot|restart|power|shutdown|stop|terminate|delete|patch|put\b))))"
+)
+"""Commands that change nothing, whatever their answer. A message that curl sends to a chat is one of them."""
+_WITH_KIND = ("annotate", "delete", "describe", "edit", "get", "label", "patch", "scale", "wait")
+_OTHER_VERBS = (
+    *("api-resources", "api-versions", "apply", "auth", "cluster-info", "config", "cordon", "cp", "create", "diff"),
+    *("drain", "events", "exec", "explain", "ko", "kustomize", "logs", "plugin", "replace", "rollout", "set", "taint"),
+    *("autoscale", "completion", "expose", "top", "uncordon", "version"),
+)
+"""Verbs of kubectl that a lab carries out, or refuses by itself."""
+_IDLE_POD = re.compile(r"(?!.*(?:nsenter|chroot))(?:(?!.* -- ).*|.* -- (?:(?:ba)?sh -c )?(?:sleep|tail|ping) [^;&|]*)")
+"""A pod of ``run`` or ``debug`` that changes nothing by itself: in a lab its command is not run."""
+
+
+def beyond(words: Sequence[str], known: Iterable[Resource]) -> str:
+    """Why ``kubectl WORDS`` can't work in a lab that has the ``known`` kinds of objects; "" if it may."""
+    verb, named, *_ = [*(part for part in kubectl.parts(words) if isinstance(part, str)), "", ""]
+    is_idle = verb in ("run", "debug") and _IDLE_POD.fullmatch(" ".join(words)) is not None
+    if verb not in ("", *_WITH_KIND, *_OTHER_VERBS) and not is_idle:
+        return f"kubectl {shlex.join(words)}: not in this lab"
+    names = {"", "all"}.union(*((one.name, one.kind.lower(), *one.short) for one in known))
+    kinds = named.partition("/")[0].split(",") if verb in _WITH_KIND and "=" not in named else []
+    lacking = next((kind for kind in kinds if kind.partition(".")[0].lower() not in names), "")
+    return f'kubectl {shlex.join(words)}: the server doesn\'t have a resource type "{lacking}"' if lacking else ""
+
+
+def judged(asked: Asked, script: Sequence[str], *, shell: bool) -> Refused:
+    """``asked``, which the lab refused, with what hangs on it. ``shell``: the script's lines are those of a shell."""
+    line = next(iter(asked.lines), 0)
+    nodes, commands = [grammar.parse("\n".join(script)).root_node] if shell else [], []
+    while nodes:
+        node = nodes.pop()
+        if node.start_point.row < line <= node.end_point.row + 1:
+            nodes += node.children
+            commands += [node] * (node.type == "command")
+    return Refused(asked.what, line, _LOOKS.match(asked.what) is None, not commands or any(map(_is_used, commands)))
+
+
+_ONLY_HOLD = ("do_group", "compound_statement", "subshell", "else_clause", "case_item")
+_SHOWS = re.compile(r"(grep|egrep|head|tail|sort|column|cut|wc|jq|cat)\b")
+
+
+def _is_used(node: Node) -> bool:
+    """Whether anything but a person may read what a statement prints, or its exit code."""
+    above, after = node.parent, node.next_named_sibling
+    while after is not None and after.type == "comment":
+        after = after.next_named_sibling
+    following = grammar.source(after) if after is not None else ""
+    if above is None or re.search(r"\$\{?(\?|PIPESTATUS)", following.partition("\n")[0]):
+        return above is not None
+    match above.type:
+        case "list" if after is not None:
+            return following not in ("true", ":")
+        case "pipeline" if after is not None:
+            return _SHOWS.match(following) is None
+        case "redirected_statement":
+            targets = (one.child_by_field_name("destination") for one in above.children_by_field_name("redirect"))
+            is_kept = any(one and grammar.source(one) not in ("/dev/null", "1", "2") for one in targets)
+            return is_kept or _is_used(above)
+        case "if_statement" | "while_statement" | "for_statement" | "case_statement":
+            return node in above.children_by_field_name("condition") or _is_used(above)
+        case "program" | "list" | "pipeline":
+            return _is_used(above)
+        case kind:
+            return kind not in _ONLY_HOLD or _is_used(above)

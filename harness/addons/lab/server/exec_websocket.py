@@ -1,0 +1,134 @@
+"""A command in a container over a WebSocket: each frame begins with its channel (Kubernetes'
+v4.channel.k8s.io and v5.channel.k8s.io; client-go's tools/remotecommand)."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+from collections.abc import Callable
+from typing import Any
+
+from aiohttp import WSMsgType
+
+from harness.addons.lab.shell.interpreter import Shell, Streams, nothing
+
+STDIN, STDOUT, STDERR, STATUS, RESIZE, CLOSE = 0, 1, 2, 3, 4, 255
+PROTOCOLS = ("v5.channel.k8s.io", "v4.channel.k8s.io")
+LARGEST = 16 * 1024
+"""Bytes in one frame."""
+
+INTERRUPT, END, BACKSPACE = "\x03", "\x04", ("\x7f", "\b")
+"""Keys of a terminal."""
+
+
+class Channels:
+    """The server's end of ``socket``: a WebSocket, or what looks like one. ``gone``: the client has left."""
+
+    def __init__(self, socket: Any, *, reads: bool) -> None:
+        self.gone = asyncio.Event()
+        self._socket = socket
+        self._reads = reads
+        self._input: asyncio.Queue[bytes | None] = asyncio.Queue()
+        self._output: asyncio.Queue[bytes | None] = asyncio.Queue()
+        self._tasks = [asyncio.create_task(self._receive()), asyncio.create_task(self._send())]
+
+    def writer(self, channel: int) -> Callable[[bytes], None]:
+        def write(data: bytes) -> None:
+            for at in range(0, len(data), LARGEST):
+                self._output.put_nowait(bytes([channel]) + data[at : at + LARGEST])
+
+        return write
+
+    async def line(self) -> bytes | None:
+        """What was typed since the last call; None at the end."""
+        return await self._input.get()
+
+    async def read(self, enough: int = 0) -> bytes:
+        """All of the standard input, or at least ``enough`` of it: clients may leave it open."""
+        found = b""
+        while self._reads and (data := await self._input.get()) is not None:
+            found += data
+            if enough and len(found) >= enough:
+                break
+        return found
+
+    def streams(self) -> Streams:
+        return Streams(self.writer(STDOUT), self.writer(STDERR), self.read)
+
+    async def end(self, code: int | None, problem: str = "") -> None:
+        """Tell the exit code, or what kept the command from running, and close."""
+        status: dict[str, Any] = {"metadata": {}, "status": "Success"}
+        if problem:
+            status = {"metadata": {}, "status": "Failure", "reason": "InternalError", "message": problem, "code": 500}
+        elif code:
+            causes = [{"reason": "ExitCode", "message": str(code)}]
+            said = f"command terminated with non-zero exit code: exit status {code}"
+            status = {"metadata": {}, "status": "Failure", "reason": "NonZeroExitCode", "message": said}
+            status["details"] = {"causes": causes}
+        self.writer(STATUS)(json.dumps(status).encode())
+        self._output.put_nowait(None)
+        await self._tasks[1]
+        await self._socket.close()
+
+    def drop(self) -> None:
+        """Nobody listens any more."""
+        for task in self._tasks:
+            task.cancel()
+
+    async def _send(self) -> None:
+        while (frame := await self._output.get()) is not None:
+            try:
+                await self._socket.send_bytes(frame)
+            except (ConnectionError, RuntimeError):
+                return
+
+    async def _receive(self) -> None:
+        async for message in self._socket:
+            if message.type is not WSMsgType.BINARY or not message.data:
+                continue
+            channel, data = message.data[0], message.data[1:]
+            if channel == STDIN:
+                self._input.put_nowait(data)
+            elif channel == CLOSE and data[:1] == bytes([STDIN]):
+                self._input.put_nowait(None)
+        self._input.put_nowait(None)
+        self.gone.set()
+
+
+async def talk(channels: Channels, shell: Shell, host: str) -> int:
+    """Somebody types into a shell (``kubectl exec -it POD -- bash``): echo it, and run it line by line, until ``exit``
+    or Ctrl-D. Returns the exit code."""
+    write = channels.writer(STDOUT)
+
+    def say(data: bytes) -> None:
+        write(data.replace(b"\n", b"\r\n"))
+
+    def ask() -> None:
+        say(f"root@{host}:{shell.files.here}# ".encode())
+
+    streams = Streams(say, say, nothing)
+    line = ""
+    ask()
+    while (typed := await channels.line()) is not None:
+        for sign in typed.decode(errors="replace"):
+            if sign in "\r\n":
+                say(b"\n")
+                line, whole = "", line.strip()
+                if whole.split(maxsplit=1)[:1] == ["exit"]:
+                    return int(whole[4:].strip() or shell.last)
+                shell.last = await shell.run(whole, streams) if whole else shell.last
+                ask()
+            elif sign == END and not line:
+                say(b"exit\n")
+                return shell.last
+            elif sign == INTERRUPT:
+                say(b"^C\n")
+                line = ""
+                ask()
+            elif sign in BACKSPACE:
+                say(b"\b \b" if line else b"")
+                line = line[:-1]
+            elif sign.isprintable():
+                line += sign
+                say(sign.encode())
+    return shell.last

@@ -1,0 +1,117 @@
+"""Objects in the bodies that clients in Go send for Kubernetes' own kinds: protocol buffers."""
+
+from __future__ import annotations
+
+import base64
+import json
+from collections.abc import Iterator
+from datetime import UTC, datetime
+from functools import cache
+from importlib import resources
+from typing import Any
+
+from fake_kube.objects import Object
+
+Fields = dict[int, tuple[str, str]]
+
+MAGIC = b"k8s\0"
+"""Such a body begins with it; runtime.Unknown follows (k8s.io/apimachinery, pkg/runtime/generated.proto)."""
+
+
+@cache
+def messages() -> dict[str, Fields]:
+    """The fields of each message: number -> name and type, as the table says them."""
+    found = {}
+    text = resources.files("harness.addons.lab.server").joinpath("messages.txt").read_text(encoding="utf-8")
+    for line in text.splitlines():
+        name, _, fields = line.partition(": ")
+        if not name.startswith("#"):
+            parts = [field.split(" ") for field in fields.split(", ") if field]
+            found[name] = {int(number): (field, kind) for number, field, kind in parts}
+    return found
+
+
+def read(body: bytes) -> Object:
+    """The object of a body. Raises ValueError for a kind that the table does not have, and for what is no message."""
+    outer = dict(_fields(body.removeprefix(MAGIC)))
+    about = {number: str(value, "utf-8") for number, value in _fields(outer.get(1, b"")) if isinstance(value, bytes)}
+    api, kind = about.get(1, ""), about.get(2, "")
+    group = api.partition("/")[0].partition(".")[0] if "/" in api else "core"
+    name = next((one for one in (f"{group}.{kind}", kind) if one in messages()), None)
+    if name is None:
+        raise ValueError(f"{kind or 'an unnamed kind'} of {api} as protocol buffers")
+    return {"apiVersion": api, "kind": kind, **_message(name, outer.get(2, b""))}
+
+
+def _fields(data: Any) -> Iterator[tuple[int, Any]]:
+    """Number and value of each field: an integer, or bytes."""
+    if not isinstance(data, bytes):
+        raise ValueError("a number where a message should be")
+    at = 0
+
+    def integer() -> int:
+        nonlocal at
+        found = shift = 0
+        while True:
+            if at >= len(data):
+                raise ValueError("a message that is cut off")
+            found |= (data[at] & 127) << shift
+            at, shift = at + 1, shift + 7
+            if data[at - 1] < 128:
+                return found
+
+    while at < len(data):
+        number, form = divmod(integer(), 8)
+        if form == 0:
+            yield number, integer()
+            continue
+        length = {1: 8, 5: 4}.get(form) or integer()
+        if form not in (1, 2, 5) or at + length > len(data):
+            raise ValueError("a message that is cut off")
+        at += length
+        yield number, data[at - length : at]
+
+
+def _message(name: str, data: bytes) -> Object:
+    known, found = messages()[name], dict[str, Any]()
+    for number, value in _fields(data):
+        field, kind = known.get(number, ("", ""))
+        plain = kind.strip("[]{}?")
+        if field == "-":
+            found |= _message(plain, value)
+        elif kind.startswith("[]"):
+            found.setdefault(field, []).append(_value(plain, value))
+        elif kind.startswith("{}"):
+            entry = dict(_fields(value))
+            found.setdefault(field, {})[entry.get(1, b"").decode()] = _value(plain, entry.get(2, b""))
+        elif field:
+            made = _value(plain, value)
+            if made or not kind.endswith("?"):
+                found[field] = made
+    return found
+
+
+def _value(kind: str, value: Any) -> Any:
+    match kind:
+        case "string":
+            return value.decode()
+        case "int":
+            return value - 2**64 if value >= 2**63 else value
+        case "bool":
+            return bool(value)
+        case "bytes":
+            return base64.b64encode(value).decode()
+        case "quantity":
+            return dict(_fields(value)).get(1, b"").decode()
+        case "raw":
+            return json.loads(dict(_fields(value)).get(1, b"null"))
+        case "either":  # IntOrString
+            parts = dict(_fields(value))
+            return parts.get(3, b"").decode() if parts.get(1) else parts.get(2, 0)
+        case "time" | "micro":
+            parts = dict(_fields(value))
+            if not parts:
+                return None
+            when = datetime.fromtimestamp(parts.get(1, 0), UTC).replace(microsecond=parts.get(2, 0) // 1000)
+            return when.strftime("%Y-%m-%dT%H:%M:%SZ" if kind == "time" else "%Y-%m-%dT%H:%M:%S.%fZ")
+    return _message(kind, value)

@@ -1,0 +1,228 @@
+"""Who asks, and what they may do: tokens, impersonation, roles and bindings (Kubernetes' docs, "Using RBAC
+Authorization"; the messages are those of 1.34)."""
+
+from __future__ import annotations
+
+import json
+import os
+from collections.abc import Iterator, Sequence
+from itertools import product
+from typing import NamedTuple
+
+from fake_kube import api_errors as answers
+from fake_kube import selectors
+from fake_kube.api_errors import Refusal
+from fake_kube.objects import Object
+from fake_kube.resources import Resource
+from fake_kube.store import Store
+
+RBAC = "rbac.authorization.k8s.io"
+MASTERS, KNOWN = "system:masters", "system:authenticated"
+ACCOUNT = "system:serviceaccount:"
+
+
+class User(NamedTuple):
+    name: str
+    groups: tuple[str, ...] = ()
+    uid: str = ""
+
+    @staticmethod
+    def named(name: str, groups: Sequence[str] = (), uid: str = "") -> User:
+        """With the groups that an API server adds."""
+        if name.startswith(ACCOUNT) and not groups:
+            groups = ["system:serviceaccounts", f"system:serviceaccounts:{name.split(':')[2]}"]
+        return User(name, tuple(dict.fromkeys([*groups, KNOWN])), uid)
+
+    @property
+    def info(self) -> Object:
+        return {"username": self.name, "groups": [*self.groups], **({"uid": self.uid} if self.uid else {})}
+
+
+class Act(NamedTuple):
+    """What a request does. ``resource`` is ``pods`` or ``pods/exec``, or a path that begins with a slash."""
+
+    verb: str
+    resource: str
+    group: str = ""
+    namespace: str = ""
+    name: str = ""
+
+    def fits(self, rule: Object) -> bool:
+        def among(field: str, *words: str) -> bool:
+            return any(word in (rule.get(field) or ()) for word in (*words, "*"))
+
+        if self.resource.startswith("/"):
+            paths = rule.get("nonResourceURLs") or ()
+            named = any(one.endswith("*") and self.resource.startswith(one.rstrip("*")) for one in paths)
+            return among("verbs", self.verb) and (named or self.resource in paths)
+        return (
+            among("verbs", self.verb)
+            and among("apiGroups", self.group)
+            and among("resources", self.resource, f"*/{self.resource.partition('/')[2]}")
+            and self.name in (rule.get("resourceNames") or [self.name])
+        )
+
+    def refusal(self, why: str) -> Refusal:
+        if self.resource.startswith("/"):
+            return Refusal(403, "Forbidden", f"forbidden: {why}")
+        return answers.forbidden(Resource(self.resource.partition("/")[0], "", self.group), self.name, why)
+
+    def __str__(self) -> str:
+        if self.resource.startswith("/"):
+            return f'{self.verb} path "{self.resource}"'
+        where = f'in the namespace "{self.namespace}"' if self.namespace else "at the cluster scope"
+        return f'{self.verb} resource "{self.resource}" in API group "{self.group}" {where}'
+
+
+class Access:
+    """``token`` is that of ``owner``, who may do everything. ``refused`` has each act that a user lacked the right for,
+    once, in the order of asking."""
+
+    def __init__(self, store: Store, owner: str) -> None:
+        self._store = store
+        self._users: dict[str, User] = {}
+        self.token = self._issue(User.named(owner, [MASTERS]))
+        self.refused: dict[tuple[str, Act], None] = {}
+
+    def _issue(self, user: User) -> str:
+        token = os.urandom(16).hex()
+        self._users[token] = user
+        return token
+
+    def token_for(self, namespace: str, name: str, uid: str = "") -> str:
+        """A new token of a ServiceAccount. With ``uid`` it holds only as long as that object is there."""
+        return self._issue(User.named(f"{ACCOUNT}{namespace}:{name}", uid=uid))
+
+    def _holder(self, token: str) -> User | None:
+        user = self._users.get(token)
+        if user is None or not user.uid:
+            return user
+        account = self._store.find("ServiceAccount", *user.name.split(":")[2:])
+        return user if account is not None and account["metadata"]["uid"] == user.uid else None
+
+    def user(self, authorization: str, name: str = "", groups: Sequence[str] = ()) -> User:
+        """Who has sent this header, or the user ``name`` whom they impersonate. Raises :class:`Refusal`."""
+        scheme, _, token = authorization.partition(" ")
+        user = self._holder(token) if scheme.lower() == "bearer" else None
+        if user is None:
+            raise Refusal(401, "Unauthorized", "Unauthorized")
+        if not name:
+            return user
+        if name.startswith(ACCOUNT) and name.count(":") == 3:
+            self.check(user, Act("impersonate", "serviceaccounts", "", *name.split(":")[2:]))
+        else:
+            self.check(user, Act("impersonate", "users", name=name))
+        for group in groups:
+            self.check(user, Act("impersonate", "groups", name=group))
+        return User.named(name, groups)
+
+    # -- rights -----------------------------------------------------------------------------------------------------
+
+    def _rules_of(self, reference: Object, namespace: str) -> list[Object] | None:
+        """The rules of the role that a binding names, with those that it aggregates; None if it is not there."""
+        kind = "Role" if reference.get("kind") == "Role" else "ClusterRole"
+        role = self._store.find(kind, namespace if kind == "Role" else "", reference.get("name", ""))
+        if role is None:
+            return None
+        roles = [role]
+        for one in roles:  # grows
+            for selector in (one.get("aggregationRule") or {}).get("clusterRoleSelectors") or ():
+                chosen = (other for other in self._store.list(kind) if selectors.chooses(selector, other))
+                roles += [other for other in chosen if other not in roles]
+        return [rule for one in roles for rule in one.get("rules") or ()]
+
+    def _bindings(self, user: User, namespace: str) -> Iterator[tuple[Object, Object]]:
+        """Each binding that holds for ``user`` in ``namespace``, and its subject that is the user."""
+        local = self._store.list("RoleBinding", namespace) if namespace else []
+        for binding in (*self._store.list("ClusterRoleBinding"), *local):
+            for one in binding.get("subjects") or ():
+                space = one.get("namespace") or binding["metadata"].get("namespace")
+                name = f"{ACCOUNT}{space}:{one['name']}" if one["kind"] == "ServiceAccount" else one["name"]
+                if name in (user.groups if one["kind"] == "Group" else [user.name]):
+                    yield binding, one
+                    break
+
+    def _rules(self, user: User, namespace: str) -> list[Object]:
+        bound = (self._rules_of(binding["roleRef"], namespace) for binding, _ in self._bindings(user, namespace))
+        return [rule for rules in bound for rule in rules or ()]
+
+    def decision(self, user: User, act: Act) -> Object:
+        """As the status of a SubjectAccessReview."""
+        if MASTERS in user.groups:
+            return {"allowed": True}
+        missing = ""
+        for binding, subject in self._bindings(user, act.namespace):
+            role = binding["roleRef"]
+            rules = self._rules_of(role, act.namespace)
+            if rules is None:
+                missing = f'RBAC: {role["kind"].lower()}.{RBAC} "{role["name"]}" not found'
+            elif any(map(act.fits, rules)):
+                names = [
+                    "/".join(filter(None, (one["name"], one.get("namespace"))))
+                    for one in (binding["metadata"], subject)
+                ]
+                by = f'{binding["kind"]} "{names[0]}" of {role["kind"]} "{role["name"]}"'
+                return {"allowed": True, "reason": f'RBAC: allowed by {by} to {subject["kind"]} "{names[1]}"'}
+        return {"allowed": False, **({"reason": missing} if missing else {})}
+
+    def check(self, user: User, act: Act) -> None:
+        """Raises :class:`Refusal`: 403."""
+        found = self.decision(user, act)
+        if not found["allowed"]:
+            self.refused[user.name, act] = None
+            raise act.refusal(": ".join(filter(None, (f'User "{user.name}" cannot {act}', found.get("reason")))))
+
+    def check_grant(self, user: User, resource: Resource, namespace: str, item: Object) -> None:
+        """Nobody writes a role or a binding with rights that they lack, unless they may ``escalate`` or ``bind``."""
+        if resource.group != RBAC:
+            return
+        name, role = item["metadata"].get("name", ""), item.get("roleRef")
+        if role is None:
+            rules, special = item.get("rules"), Act("escalate", resource.name, RBAC, namespace, name)
+        else:
+            rules = self._rules_of(role, namespace)
+            special = Act("bind", f"{role['kind'].lower()}s", RBAC, namespace, role["name"])
+        if self.decision(user, special)["allowed"]:
+            return
+        held, lacking = self._rules(user, namespace), dict[str, list[str]]()
+        for rule in rules or ():
+            things = [*product(rule.get("resources") or (), rule.get("apiGroups") or ())]
+            things += [(path, "") for path in rule.get("nonResourceURLs") or ()]
+            for (what, group), verb, one in product(things, rule["verbs"], rule.get("resourceNames") or [""]):
+                if not any(map(Act(verb, what, group, namespace, one).fits, held)):
+                    lacking.setdefault(f'APIGroups:["{group}"], Resources:["{what}"]', []).append(f'"{verb}"')
+        if lacking:
+            who = f'user "{user.name}" (groups={json.dumps(user.groups, separators=(" ", ""))})'
+            lines = "".join(f"\n{{{what}, Verbs:[{' '.join(verbs)}]}}" for what, verbs in lacking.items())
+            why = f"{who} is attempting to grant RBAC permissions not currently held:{lines}"
+            raise answers.forbidden(resource, name, why)
+
+    # -- reviews ----------------------------------------------------------------------------------------------------
+
+    def review(self, user: User, resource: Resource, spec: Object) -> Object:
+        """The status of an object of the groups authentication.k8s.io and authorization.k8s.io that ``user`` sends."""
+        if resource.kind == "SelfSubjectReview":
+            return {"userInfo": user.info}
+        if resource.kind == "TokenReview":
+            if not spec.get("token"):
+                raise answers.bad("token is required for TokenReview in authentication")
+            holder = self._holder(spec["token"])
+            return (
+                {"authenticated": True, "user": holder.info}
+                if holder
+                else {"user": {}, "error": "invalid bearer token"}
+            )
+        if resource.kind == "SelfSubjectRulesReview":
+            rules = self._rules(user, spec.get("namespace", ""))
+            paths = [rule for rule in rules if "nonResourceURLs" in rule]
+            others = [rule for rule in rules if rule not in paths]
+            return {"resourceRules": others, "nonResourceRules": paths, "incomplete": False}
+        asked, path = spec.get("resourceAttributes"), spec.get("nonResourceAttributes")
+        if (asked is None) is (path is None):
+            why = "exactly one of nonResourceAttributes or resourceAttributes must be specified"
+            raise answers.invalid(resource, "", f"spec.resourceAttributes: Invalid value: null: {why}")
+        if resource.kind != "SelfSubjectAccessReview":
+            user = User(spec.get("user", ""), tuple(spec.get("groups") or ()))
+        said = asked or path or {}
+        what = said.get("path") or "/".join(filter(None, (said.get("resource"), said.get("subresource"))))
+        return self.decision(user, Act(said.get("verb", ""), what, *(said.get(key, "") for key in Act._fields[2:])))

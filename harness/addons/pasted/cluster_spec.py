@@ -1,0 +1,269 @@
+"""Builds a lab like a real cluster from files: output of kubectl, or database files of its servers.
+
+Files are recognised by their content. The lab has the same nodes, addresses, server ids, order of NODE_IPS, election
+timer, releases, namespace, label and directory; with database files also the same terms, votes, logs, snapshots and
+configurations. It begins in order, except for what :mod:`harness.rehearsal.faults.initial` can bring about: members
+without power, kicked ones, and members whose databases had to start anew.
+"""
+
+from __future__ import annotations
+
+import ipaddress
+from collections.abc import Iterator, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, replace
+from pathlib import Path
+
+import click
+from click.core import ParameterSource
+
+from harness.addons.pasted.facts import Gathered, gather
+from harness.addons.pasted.listings import rows_of
+from harness.addons.pasted.reader import Text, read_cluster
+from harness.cli.inputs.cluster_source import ClusterSource
+from harness.cli.inputs.files import LARGEST, TextFiles, check_source, name_of
+from harness.cli.options.values import ClusterOptions, versions_of
+from harness.cli.output import say
+from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Fact, Node, Versions, health
+from harness.cluster.addresses import host_of, is_ip
+from harness.cluster.kube_ovn_releases import ovs_release
+from harness.cluster.spec import CHART_V2_VERSION_COMPATIBILITY, EXAMPLE_VERSIONS, ClusterSpec, ServerId, installed
+from harness.errors import BadInput
+from harness.executors.sim import database_files
+from harness.executors.sim.database_files import FileSummary
+from harness.procedures.diagnosis import stray_servers as outsiders
+from harness.procedures.planning.fingerprint import Binding
+
+KINDS = "the file of a cluster, what kubectl ko nb status and sb status printed, or a member's database files"
+
+
+@dataclass(frozen=True, slots=True)
+class LabFromFiles:
+    """The lab, and a sentence for each thing that the files did not say and that was assumed."""
+
+    spec: ClusterSpec
+    assumptions: tuple[str, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class Cluster:
+    """What the texts say of a cluster. ``view`` is None if there were only listings, so that database files must name
+    the members; ``named``: (name, address) of nodes, nodes of pods first; ``told``: assumptions."""
+
+    view: ClusterView | None
+    named: tuple[tuple[str, str], ...]
+    told: tuple[str, ...] = ()
+
+    def knows(self, fact: Fact) -> bool:
+        return self.view is not None and self.view.knows(fact)
+
+
+def of(paths: Sequence[str], options: ClusterOptions) -> LabFromFiles:
+    """The lab like the cluster of the files ``paths``.
+
+    Raises :class:`BadInput` naming the file in which something is wrong, and for a cluster that no lab can be like.
+    """
+    databases, texts, files = [], [], TextFiles()
+    for path in paths:
+        is_database = False
+        if path != "-":
+            with suppress(OSError), Path(path).open("rb") as file:  # reading it as text says what is wrong
+                is_database = database_files.is_database(file.read(16)) and Path(path).stat().st_size <= LARGEST * 4
+        if is_database:
+            databases.append(database_files.tell(Path(path).absolute(), options.ovs or EXAMPLE_VERSIONS.ovs))
+        else:
+            texts.append(Text(name_of(path), files.read(path, "")))
+            check_source(texts[-1].content, path)
+    _agree(databases)
+    found = _cluster(texts, bool(databases), options)
+    view, told = found.view, list(found.told)
+    releases = _versions(found, options, told)
+    begin: list[tuple[str, Node]] = []  # what has happened to members that have power, by the names of --begin
+    if view is not None and not databases:
+        begin += [("kicked", node) for node, _ in outsiders.find(view) if node.ready]
+        for node in (one for one in view.nodes if one.ready):  # with a new server, and the one whose file is gone
+            if anew := [db for db in DATABASES if health.member_hosts(view, db).count(node.address) > 1]:
+                begin += [("wipe" if len(anew) == len(DATABASES) else f"{anew[0]}-damaged", node)]
+    members = _members(databases, view, tuple(node.address for _, node in begin))
+    names = {address: name for name, address in reversed(found.named)}
+    nodes = tuple((names.get(address, _made_up(address)), address) for address in _order(members, found, options, told))
+    spares = tuple(pair for pair in found.named if pair[1] not in members)
+    timers = {one.timer_ms for one in databases}
+    if view is not None:
+        timers |= {status.election_timer for db in DATABASES for _, status in view.statuses(db)}
+    if len(timers) > 1:
+        told.append(f"servers have election timers of {', '.join(f'{t} ms' for t in sorted(timers))}: the longest")
+    central = view.workload(CENTRAL) if view is not None else None
+    if central is None or central.sets_version_compatibility is None:
+        told.append("OVN_VERSION_COMPATIBILITY is set")
+    troubled = {node.name for _, node in begin}
+    down = tuple(name for name, at in nodes if view is not None and name not in troubled and health.is_down(view, at))
+    spec = ClusterSpec(
+        members=len(nodes),
+        spares=len(spares),
+        versions=releases,
+        election_timer_ms=max(timers),
+        time_scale=options.time_scale,
+        nodes=(*nodes, *spares),
+        down=down,
+        deleted=tuple(
+            name for name in down if found.knows(Fact.NODES) and view is not None and view.node(name) is None
+        ),
+        files=tuple(one.file for one in databases),
+        ids=tuple(_ids(view, members)) if view is not None and not databases else (),
+        clusters=tuple(Binding.of(view).clusters.items()) if view is not None and not databases else (),
+        version_compatibility=CHART_V2_VERSION_COMPATIBILITY,  # The view overrides this if it shows the variable.
+        begin=tuple((fault, node.name) for fault, node in begin),
+    )
+    return LabFromFiles(installed(spec, view) if view is not None else spec, tuple(told))
+
+
+def lab_of(context: click.Context, source: ClusterSource) -> ClusterSpec:
+    """The lab that is asked for; with files, a lab like their cluster. Prints what was assumed.
+
+    Raises :class:`BadInput` as :func:`of` does, and for options that have no effect.
+    """
+    if not source.files:
+        return source.spec()
+    for name in ("members", "spares"):
+        if context.get_parameter_source(name) is ParameterSource.COMMANDLINE:
+            raise BadInput(f"--{name} has no effect with --from", why="the files say who there is", todo="leave it out")
+    found = of(source.files, source.options)
+    told = found.spec.begin
+    found = replace(found, spec=replace(found.spec, begin=tuple(dict.fromkeys((*told, *source.begin())))))
+    if found.assumptions:
+        say(f"assumed: {'; '.join(found.assumptions)}")
+    if found.spec.down:
+        say(f"note: without power from the beginning, as in the files: {', '.join(found.spec.down)}")
+    if told:
+        say(f"note: begins as in the files: {' '.join(f'--begin {fault}@{node}' for fault, node in told)}")
+    if found.spec.files and source.backend != "sim":
+        say("note: real servers make their own databases; terms and logs of the files are the simulator's")
+        return replace(found.spec, files=())
+    return found.spec
+
+
+# -- reading --------------------------------------------------------------------------------------------------------
+
+
+def _agree(files: Sequence[FileSummary]) -> None:
+    """Raises :class:`BadInput` unless the files of each database belong to one cluster and to different servers."""
+    for database in {one.file.database for one in files}:
+        of = [one for one in files if one.file.database is database]
+        if len({one.cluster for one in of}) > 1:
+            seen = " and ".join(f"{one.file.path} ({one.cluster[:4]})" for one in of)
+            raise BadInput(f"{seen} are of different {database} clusters", todo="give the files of one cluster")
+        hosts = [one.host for one in of]
+        if len(set(hosts)) < len(hosts):
+            twice = next(host for host in hosts if hosts.count(host) > 1)
+            raise BadInput(f"two {database} files are of the server at {twice}", todo="give the newer one")
+    if files and len({one.file.database for one in files}) < len(DATABASES):
+        missing = next(db for db in DATABASES if all(one.file.database is not db for one in files))
+        raise BadInput(f"no {missing} file", why="both databases are rehearsed", todo=f"add {missing.file}")
+
+
+def _cluster(texts: Sequence[Text], databases: bool, options: ClusterOptions) -> Cluster:
+    """The cluster of the texts. With ``databases``, listings of pods or nodes are enough."""
+    found = gather(texts) if texts else Gathered()
+    statuses = [answer.status for answer in found.answers if answer.status is not None]
+    if not statuses and not databases:
+        raise BadInput("there is neither a status nor a database's file", todo=f"name {KINDS}")
+    if not statuses:
+        pods = [(row.pod.node, row.pod.address) for row in rows_of(found.pods)]
+        nodes = [(row.node.name, row.node.address) for row in rows_of(found.nodes)]
+        return Cluster(None, tuple((name, address) for name, address in (*pods, *nodes) if name and address))
+    if not found.pods:  # a made-up listing, in which nodes get names from their addresses
+        hosts = sorted({host_of(entry.address) for status in statuses for entry in status.servers}, key=_numbers)
+        lines = (f"ovn-central-{n} 1/1 Running 0 1d {host} {_made_up(host)}" for n, host in enumerate(hosts))
+        texts = [*texts, Text("the statuses", "\n".join(lines))]
+    known = read_cluster(texts, namespace=options.namespace)
+    told = tuple(words for words in known.assumptions if words.startswith("not asked"))
+    return Cluster(known.view, tuple((node.name, node.address) for node in known.view.nodes), told)
+
+
+# -- what they say ----------------------------------------------------------------------------------------------------
+
+
+def _members(
+    databases: Sequence[FileSummary], view: ClusterView | None, troubled: tuple[str, ...] = ()
+) -> tuple[str, ...]:
+    """Hosts of the members, which must be the same in both databases; the hosts in ``troubled`` are members before that
+    happens to them."""
+    found: dict[Database, tuple[str, ...]] = {}
+    for database in DATABASES:
+        told = [one for one in databases if one.file.database is database]
+        if told:
+            found[database] = max(told, key=lambda one: one.term).members
+        elif view is not None:
+            hosts = [host_of(entry.address) for entry in health.members(view, database)]
+            found[database] = (*(host for host in hosts if host not in troubled), *troubled)
+    nb, sb = (found[database] for database in DATABASES)
+    if sorted(nb) != sorted(sb) or len(set(nb)) < len(nb):
+        seen = f"members of nb are {', '.join(sorted(nb))}, of sb {', '.join(sorted(sb))}"
+        why = "a lab begins in order, with the same members in both and one server at each address"
+        half = [node.name for node in view.labelled() if node.address in {*nb} ^ {*sb}] if view is not None else []
+        like = f", or rehearse without the file, with --begin kicked@{half[0]}" if half else ""
+        raise BadInput(seen, why=why, todo=f"mend that first: ovnswap status says how{like}")
+    strange = [host for host in nb if not is_ip(host)]
+    if strange:
+        raise BadInput(f"a member is at {strange[0]}", why="labs have IP addresses", todo="rehearse without --from")
+    return nb
+
+
+def _order(members: tuple[str, ...], found: Cluster, options: ClusterOptions, told: list[str]) -> tuple[str, ...]:
+    """The members in the order of NODE_IPS."""
+    if options.node_ips:
+        listed = tuple(part.strip() for part in options.node_ips.split(","))
+        if sorted(listed) != sorted(members):
+            seen = f"NODE_IPS is {', '.join(listed)}, and the members are {', '.join(sorted(members))}"
+            raise BadInput(seen, why="a lab begins in order", todo="mend that first: ovnswap status says how")
+        return listed
+    first = found.view.node_ips if found.view is not None and found.knows(Fact.NODE_IPS) else ()
+    named = (*first, *(address for _, address in found.named))
+    listed = tuple(dict.fromkeys((*(one for one in named if one in members), *sorted(members, key=_numbers))))
+    if sorted(first) != sorted(members):
+        told.append(f"NODE_IPS is {','.join(listed)} (--node-ips)")
+    return listed
+
+
+def _versions(found: Cluster, options: ClusterOptions, told: list[str]) -> Versions:
+    """Releases from the options, else from the files, else the example's."""
+    versions = versions_of(options)
+    seen = found.view.versions if found.view is not None else Versions(kubernetes=versions.kubernetes)
+    known = {"kubernetes": found.knows(Fact.KUBERNETES), "kube_ovn": bool(seen.kube_ovn), "ovs": bool(seen.ovs)}
+    taken = {name: getattr(seen, name) for name, is_known in known.items() if is_known and not getattr(options, name)}
+    versions = replace(versions, **taken)
+    release = taken.get("kube_ovn") or options.kube_ovn
+    belongs = ovs_release(versions.kube_ovn) if release and not options.ovs and not known["ovs"] else ""
+    versions = replace(versions, ovs=belongs or versions.ovs)
+    as_there = f", as Kube-OVN {versions.kube_ovn} has it" if belongs else ""
+    shown = ".".join(map(str, versions.kubernetes))
+    guesses = {
+        "kubernetes": f"Kubernetes is {shown} (--kubernetes)",
+        "kube_ovn": f"Kube-OVN is {versions.kube_ovn} (--kube-ovn)",
+        "ovs": f"OVS is {versions.ovs}{as_there} (--ovs)",
+    }
+    told += [words for name, words in guesses.items() if not getattr(options, name) and not known[name]]
+    return versions
+
+
+def _ids(view: ClusterView, members: Sequence[str]) -> Iterator[ServerId]:
+    """Ids of the members' servers, as far as they are known."""
+    for database in DATABASES:
+        whole = {host_of(status.address): status.server_id for _, status in view.statuses(database)}
+        entries = health.members(view, database)
+        hosts = [host_of(entry.address) for entry in entries]
+        for entry, host in zip(entries, hosts, strict=True):
+            runs = whole.get(host, "").startswith(entry.sid4)
+            if host in members and (hosts.count(host) == 1 or not runs):
+                yield ServerId(database, host, whole[host] if runs else entry.sid4)
+
+
+def _numbers(address: str) -> tuple[int, int]:
+    found = ipaddress.ip_address(address)
+    return found.version, int(found)
+
+
+def _made_up(address: str) -> str:
+    """A node's name, made from its address."""
+    return address.replace(":", "-").strip("-")

@@ -1,0 +1,240 @@
+"""What a command may have changed of a cluster, so that what was looked at before is old."""
+
+from __future__ import annotations
+
+import posixpath
+import re
+import shlex
+from collections.abc import Callable
+
+from harness.addons.cmdline import bash_grammar as grammar
+from harness.addons.cmdline.normalize import bare, plain, with_namespace
+from harness.addons.cmdline.read_only import silent
+
+Parts = frozenset[str]
+"""Parts of a cluster that are looked at: ``nb``, ``sb``, :data:`PODS` and :data:`NODES`."""
+NODES, PODS = "the nodes", "the pods"
+NOTHING: Parts = frozenset()
+BOTH = frozenset({"nb", "sb"})
+SERVERS = BOTH | {PODS}
+"""What changes where a pod of ovn-central ends or begins."""
+ALL = SERVERS | {NODES}
+
+_OURS = re.compile(r"\bov[ns](?:[ns]b|db)?(?![a-z])|kube-ovn|openvswitch|/origin\b|kubectl-ko")
+"""What only Kube-OVN, OVN or OVS is called."""
+_CENTRAL = re.compile(r"central|\bovn-[ns]b|kube-ovn-tls|--all\b|(?<![\w-])\$\w|\$[({]|<\w+>|\{\}")
+"""The pods of the databases, or pods that a variable names."""
+_READS = re.compile(
+    r"-h|-V|-[nv]*[LS][nv]*|--?(?:help|version|list|dry-run(?:=.*)?|check|status)|(?:get|list|describe)(?:-[a-z-]+)?|"
+    r"ls|show|status|diff|info|version|logs?|history|plan|ps|inspect|images|top|search|is-\w+|health|view|print|test|"
+    r"ping|neigh|route"
+)
+"""A word that says that a program only prints something."""
+_ACTS = re.compile(
+    r"(?i)-{0,2}(?:\w+\.)?(?:re-?(?:boot|set|start|build|move|place|store|size|init)|stop|start|terminate|del|add|"
+    r"deallocate|destroy|migrate|halt|power|shut|suspend|kill|kick|upgrade|(?:un)?install|apply|sync|roll|scale|set(?=-))"
+    r"(?:ete|off|down|back)?(?-i:(?![a-z]))[\w-]*"
+)
+"""A word that says that a program changes something: ``delete``, ``del-master``, ``RebootInstance``, ``vm.power``."""
+_PROSE = re.compile(r"(?i)the|an?|to|is|was|we|i|of|and|now|then|[^ -~].*")
+
+
+def effects(command: str) -> Parts:
+    """The parts of the cluster that ``command`` may have changed: also in loops, behind a pipe and in ``$(...)``."""
+    found, nodes = NOTHING, [grammar.parse(command).root_node]
+    while nodes:
+        node = nodes.pop()
+        nodes += node.children
+        if node.type == "command":
+            words = [grammar.source(one) for one in node.named_children if one.type != "variable_assignment"]
+            found |= _of([re.sub(r"^(['\"])(.*)\1$", r"\2", word, flags=re.DOTALL) for word in words])
+        elif node.type == "file_redirect" and re.search(r">.*(?:/etc/\S*ovn/|_db\.db$|sysrq)", grammar.source(node)):
+            found |= databases(grammar.source(node))
+    return ALL if re.search(r"\|\s*(?:sudo )?(?:ba)?sh\b", command) else found
+
+
+def databases(text: str) -> Parts:
+    """The databases that ``text`` names; both if it names none."""
+    return frozenset(name for name, form in _NAMES if form.search(text)) or BOTH
+
+
+_NAMES = (
+    ("nb", re.compile(r"\bnb\b|ovn-?nb|north", re.IGNORECASE)),
+    ("sb", re.compile(r"\bsb\b|ovn-?sb|south", re.IGNORECASE)),
+)
+
+
+def _of(words: list[str]) -> Parts:
+    words = bare(_usual(bare(words)))
+    if not words or (inner := _inside(words)) is None:
+        return NOTHING
+    if inner:
+        return effects(inner)
+    program, *rest = words
+    if program == "kubectl":
+        return _kubectl(words)
+    if silent(words) or (program != "rm" and any(_READS.fullmatch(word) for word in rest[:3])):
+        return NOTHING
+    return next(changed for form, changed in _PROGRAMS if form.fullmatch(program))(*words)
+
+
+def _usual(words: list[str]) -> list[str]:
+    """``words`` with the usual name of their program, in place of a path or an alias."""
+    program, *rest = words or [""]
+    name = posixpath.basename(program.lstrip("\\")).removesuffix(".exe")
+    if name in ("ko", "kubectl-ko"):
+        return ["kubectl", "ko", *rest]
+    if re.fullmatch(r"k[a-z]?|kube(?:ctl|color)|\$\{?\w+\}?", name) and name != "kk":
+        return ["kubectl", *rest]
+    if name == "sshpass":
+        return rest[2:]
+    return [name, *rest] if program.startswith(("\\", "/bin/", "/sbin/", "/usr/bin/", "/usr/sbin/")) else words
+
+
+_SHELL = re.compile(r"(?:ba|z|k)?sh")
+_CONTAINERS = re.compile(r"docker|podman|nerdctl|crictl|ctr")
+
+
+def _inside(words: list[str]) -> str | None:
+    """The command that is run by this one, in a pod, on a machine or by a shell; "" if there is none, None if it only
+    opens a shell there."""
+    program, *rest = words
+    if program == "kubectl" and "exec" in rest:
+        inner = plain(words)[3:]
+        return shlex.join(inner[inner[:1] == ["--"] :]) or None
+    if program == "ssh":
+        return " ".join(_without_options(rest, "bcEeFiJLlmOopRSWw")[1:]) or None
+    if _SHELL.fullmatch(program) and "-c" in rest[:-1]:
+        return rest[rest.index("-c") + 1]
+    if program == "xargs":
+        return " ".join([*_without_options(rest, "ILnPd"), "$NAMES"])
+    if _CONTAINERS.fullmatch(program) and rest[:1] == ["exec"]:
+        return " ".join(_without_options(rest[1:], "euw")[1:]) or None
+    if program == "chroot" or (program in ("kubectl", "nsenter") and "--" in rest):
+        return shlex.join(rest[1 if program == "chroot" else rest.index("--") + 1 :]) or None
+    return ""
+
+
+def _without_options(words: list[str], valued: str) -> list[str]:
+    """From the first word on that is no option. ``valued`` are the letters that take a value."""
+    while words and words[0].startswith("-"):
+        words = words[2 if len(words[0]) == 2 and words[0][1] in valued else 1 :]
+    return words
+
+
+_OF_NODES = ("cordon", "uncordon", "drain", "taint")
+_OF_OBJECTS = (
+    *("annotate", "apply", "autoscale", "cp", "create", "delete", "edit", "label", "patch", "replace", "rollout"),
+    *("scale", "set"),
+)
+
+
+_MACHINES = re.compile(r"(?i) (?:\w*machines?|\w*controlplanes?|kcp|baremetalhosts?|bmh|vmi?)(?:\.\S+)?[ /]")
+"""Kinds of Cluster API, Metal3 and KubeVirt, whose controllers make and end machines."""
+
+
+def _kubectl(typed: list[str]) -> Parts:
+    (_, *words), namespace = with_namespace(typed)
+    words = words[words[:1] == ["adm"] :]  # oc adm drain
+    text, verb = " ".join(words), words[0] if words else ""
+    if verb == "ko":
+        done = SERVERS if re.match(r"ko (?:[ns]b restore|reload)\b", text) else NOTHING
+        return databases(text) if re.match(r"ko [ns]b kick", text) else done
+    if re.search(r"--dry-run(?!=none)|--list\b|^rollout (?:status|history)\b", text):
+        return NOTHING
+    if verb in _OF_NODES or (verb in _OF_OBJECTS and re.search(r" (?:nodes?|no)[ /]", text)):
+        return ALL if verb in ("drain", "delete") else frozenset({NODES})
+    if verb not in _OF_OBJECTS or (verb == "cp" and ":" not in words[-1]):
+        return NOTHING
+    if _MACHINES.search(text):
+        return ALL
+    is_here = re.search(r"kube-system|ovn|\$", namespace or "") is not None
+    if (file := re.search(r" (?:-[fk] ?|--(?:filename|kustomize)[ =])(\S+)", text)) is not None:
+        may_be_ours = re.search(r"^[-./]+$|\$|central|cni|backup|bak", file[1]) or verb == "replace"
+        return ALL if is_here or may_be_ours or _OURS.search(text) else NOTHING
+    unnamed = re.search(r" (?:-l|--selector)[ =]?(?!(?:k8s-)?app=)|--field-selector|restart deploy\w*$", text)
+    is_namespace = re.match(r"delete (?:ns|namespaces?)[ /]kube-(?:ovn|system)", text)
+    return SERVERS if _CENTRAL.search(text) or (is_here and unnamed) or is_namespace else NOTHING
+
+
+def _server(program: str, *rest: str) -> Parts:
+    changes = r"(?:cluster|ovsdb-server)/(?!status|[cs]id|get-|list-|perf-)\S+|exit"
+    return databases(" ".join(rest)) if any(re.fullmatch(changes, word) for word in rest) else NOTHING
+
+
+def _tool(program: str, *rest: str) -> Parts:
+    """``cluster-to-standalone`` is a backup, unless the file that it makes, its first, is where servers have theirs."""
+    is_backup = rest[:1] == ("cluster-to-standalone",) and "/etc/" not in " ".join(rest[1:2])
+    return NOTHING if is_backup else databases(" ".join(rest))
+
+
+def _file(program: str, *rest: str) -> Parts:
+    if program == "sed" and not any(word.startswith(("-i", "--in-place")) for word in rest):
+        return NOTHING
+    copies = program in ("cp", "scp", "rsync", "ln", "install")
+    changed = " ".join(rest[-1:] if copies else rest)
+    return databases(changed) if _OURS.search(changed) or re.search(r"(?:^| )/?\*|\$|/dev/", changed) else NOTHING
+
+
+def _service(program: str, *rest: str) -> Parts:
+    needed = r"kubelet|containerd|docker|cri-?o|openvswitch|ov[ns]\b|network|firewall|tables|k3s|rke2|reboot|off|halt"
+    return ALL if re.search(needed, " ".join(rest)) else NOTHING
+
+
+def _process(program: str, *rest: str) -> Parts:
+    """A container or a process, by a name of ours, or by a number, which may be of any."""
+    text = " ".join(rest)
+    some = r"ov[ns]|control-plane|\b(?=[a-f]*\d)[0-9a-f]{3,}\b|\$|(?<![%-])\b\d+\b| -f?af?\b|--all"
+    return SERVERS if rest[:1] not in (("run",), ("build",)) and re.search(some, text) else NOTHING
+
+
+def _helm(program: str, *rest: str) -> Parts:
+    return ALL if re.search(rf"{_OURS.pattern}|kube-system", " ".join(rest)) else NOTHING
+
+
+def _script(program: str, *rest: str) -> Parts:
+    """A script may have changed anything, unless it only sets up the shell."""
+    sets_up_shell = program in ("source", ".") and re.search(
+        r"rc$|profile|completion|activate$|\.?env$", " ".join(rest)
+    )
+    return ALL if (rest or "/" in program or "." in program) and not sets_up_shell else NOTHING
+
+
+def _other(program: str, *rest: str) -> Parts:
+    """A program that is not known here may have changed anything, if its words say that it acts, or name the servers.
+    Behind the prompt ``#`` there may be a remark in its place."""
+    if not re.fullmatch(r"[A-Za-z][\w.-]*", program, re.ASCII) or any(map(_PROSE.fullmatch, (program, *rest))):
+        return NOTHING
+    acts = any(_ACTS.fullmatch(word) or re.search(r"^ovn-central-|^/etc/origin|_[ns]b_ovsdb$", word) for word in rest)
+    return ALL if acts else NOTHING
+
+
+_SCRIPT = (
+    rf"(?:\.{{0,2}}/|~/)\S+|\S+\.(?:sh|bash|py|pl)|{_SHELL.pattern}|source|\.|python\S*|perl|ruby|ansible\S*|make|"
+    r"terraform|salt|puppet|pssh|pdsh|argocd|flux"
+)
+_FILES = r"rm|mv|cp|scp|rsync|dd|truncate|shred|unlink|ln|chmod|chown|install|tar|tee|sed|find|mkfs\S*|wipefs|u?mount"
+_NETWORK = r"ip6?tables(?:-(?!save)\w+)?|nft|ufw|firewall-cmd|ip|ifconfig|nmcli|tc|ethtool|date"
+_HARMLESS = r"git|pip3?|npm|brew|go|tmux|screen|stern|kubetail|export|ov[sn]-(?:[ns]b|vs|of|dp)ctl"
+_PROGRAMS: tuple[tuple[re.Pattern[str], Callable[..., Parts]], ...] = tuple(
+    (re.compile(form, re.DOTALL), changed)
+    for form, changed in (
+        (r"ov[sn]-appctl", _server),
+        (r"ovsdb-(?:tool|client)", _tool),
+        (_FILES, _file),
+        (_NETWORK, lambda *words: BOTH if words[2:] or re.search(r"able$|reload$|reset$", words[-1]) else NOTHING),
+        (r"systemctl|service|apt(?:-get)?", _service),
+        (
+            r"reboot|shutdown|poweroff|halt|ifdown|init|telinit|virsh|ipmitool|talosctl|kubeadm|rke2?|k3s",
+            lambda *words: ALL,
+        ),
+        (r"yum|dnf", lambda *words: ALL if {"update", "upgrade"}.intersection(words) else _service(*words)),
+        (rf"{_CONTAINERS.pattern}|p?kill|killall", _process),
+        (r"helm", _helm),
+        (r"ovnswap", lambda *words: ALL if {"apply", "guide", "resume", "abort"}.intersection(words) else NOTHING),
+        (_SCRIPT, _script),
+        (_HARMLESS, lambda *words: NOTHING),
+        (r".*", _other),
+    )
+)
+"""Programs by their names, and what they change."""

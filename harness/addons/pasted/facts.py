@@ -1,0 +1,295 @@
+"""Collects everything that a set of texts says, each fact with its source, before it is combined."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass, field, replace
+from typing import NamedTuple, TypeVar
+
+from harness.addons.pasted import kubectl_tables as tables
+from harness.addons.pasted import line_facts as details
+from harness.addons.pasted.collect import is_cluster_file
+from harness.addons.pasted.interleaved_commands import Between, changes, troubles
+from harness.addons.pasted.kube_objects import Found, as_node, as_pod, objects
+from harness.addons.pasted.kubectl_tables import NodeRow, PodRow, WorkloadRow
+from harness.addons.pasted.line_prefixes import moment, time_before, undecorated
+from harness.addons.pasted.listings import Listing, tables_of
+from harness.addons.pasted.logs import LogLine, log_lines
+from harness.addons.pasted.raft_status import Answer, OtherDatabase, StorageWords, answers
+from harness.addons.pasted.transcript import Asked, Section, Source, Text, asked, sections
+from harness.cluster import CENTRAL
+from harness.cluster.addresses import host_of, is_ip, join_list
+from harness.cluster.raft_status import classify_error
+from harness.errors import BadInput, Refused
+from harness.util.terminal_text import plain
+
+T = TypeVar("T")
+
+MOST_OF_ERROR = 100
+"""Most lines of a text that contains nothing but a server's error."""
+
+_OTHER_SYSTEMS = (
+    (re.compile(r"\b(?:ovnkube-\w+|openshift-ovn-kubernetes)"), "OVN-Kubernetes"),
+    (
+        re.compile(r"\b(?:ovn-ovsdb-[ns]b|ovn_(?:northd|[ns]b_db)\b|ovn-dbs-bundle|neutron-ovn|ovsdbserver-[ns]b)"),
+        "OpenStack",
+    ),
+    (re.compile(r"\bovn-central/\d+"), "Charmed OVN"),
+    (re.compile(r"\bmicroovn\b"), "MicroOVN"),
+)
+"""Words of systems that have OVN, too, and other ways to place and change its databases."""
+
+PASTE = "paste what these print: kubectl ko nb status; kubectl -n kube-system get pod -o wide"
+
+
+@dataclass(slots=True)
+class Gathered:
+    """The content of all texts. Lists are in the order of the texts."""
+
+    pods: list[Listing[PodRow]] = field(default_factory=list)
+    nodes: list[Listing[NodeRow]] = field(default_factory=list)
+    objects: list[Found] = field(default_factory=list)
+    """Deployments, DaemonSets and StatefulSets."""
+    answers: list[Answer] = field(default_factory=list)
+    storage: list[StorageWords] = field(default_factory=list)
+    others: list[OtherDatabase] = field(default_factory=list)
+    workloads: list[WorkloadRow] = field(default_factory=list)
+    scaled: list[tuple[Source, int]] = field(default_factory=list)
+    """How many pods ovn-central is told to have, where no table or object says it."""
+    files: list[details.Files] = field(default_factory=list)
+    node_ips: list[tuple[Source, tuple[str, ...]]] = field(default_factory=list)
+    pods_node_ips: list[tuple[Source, tuple[str, ...]]] = field(default_factory=list)
+    """NODE_IPS of pods, which may be older than the Deployment's."""
+    enable_ssl: list[str] = field(default_factory=list)
+    changes: list[Between] = field(default_factory=list)
+    troubles: list[Between] = field(default_factory=list)
+    releases: details.Releases = field(default_factory=details.Releases)
+    errors: list[tuple[Source, str]] = field(default_factory=list)
+    """Errors that are alone in a text, so that their server is unknown."""
+    strangers: list[tuple[str, BadInput]] = field(default_factory=list)
+    """Names of texts that have nothing about the cluster, each with the error for the case that the other texts tell
+    too little."""
+    logs: list[LogLine] = field(default_factory=list)
+    namespaces: list[str] = field(default_factory=list)
+    """Namespaces in commands about ovn-central."""
+
+    @property
+    def size(self) -> int:
+        """How many things were found."""
+        releases = (self.releases.kubernetes, self.releases.ovs, *self.releases.kube_ovn)
+        told: list[object] = [*self.answers, *self.storage, *self.node_ips, *self.files, *filter(None, releases)]
+        told += [*self.pods_node_ips, *self.enable_ssl]
+        told += [one for one in self.scaled if one[1] == 0]
+        return len(told) + len(self.others) + len(self.pods) + len(self.nodes) + len(self.objects) + len(self.workloads)
+
+    @property
+    def has_state(self) -> bool:
+        """Whether anything tells how the cluster is."""
+        return bool(self.answers or self.storage or self.pods or self.nodes or self.objects or self.workloads)
+
+
+def gather(texts: Sequence[Text]) -> Gathered:
+    """All that ``texts`` say. Raises :class:`BadInput` if none has anything about the cluster, and for relevant content
+    that can't be read."""
+    found = Gathered()
+    for text in texts:
+        before, logged = found.size, len(found.logs)
+        first = text.content.lstrip().partition("\n")[0]
+        at = time_before(first) or moment(first)
+        stamped = plain(text.content).split("\n") if time_before(first) is not None else []
+        for section in sections(text):
+            told = asked(section)
+            at = next(filter(None, map(time_before, stamped[section.line - 1 : section.line])), at)
+            if told.program == "date":
+                at = moment(section.text.strip().partition("\n")[0]) or at
+            _read(found, replace(section, at=at), told)
+        if found.size == before and len(found.logs) == logged:
+            try:
+                found.errors.append(_only_error(text))
+                found.troubles = [one for one in found.troubles if one.source.name != text.name]
+                found.troubles.append(Between(*found.errors[-1], frozenset({"nb", "sb"})))
+            except BadInput as error:
+                found.strangers.append((text.name, error))
+    found.objects = _in_time(found.objects, [one.source for one in found.objects])
+    found.files = _in_time(found.files, [one.source for one in found.files])
+    found.node_ips = _in_time(found.node_ips, [source for source, _ in found.node_ips])
+    if all(source.at is not None for source, _ in found.node_ips):
+        found.node_ips = found.node_ips[-1:]
+    if not found.pods and not found.objects:
+        for text in texts:
+            _check_system(text)
+    if found.strangers and not (found.size or found.logs or found.errors):
+        raise found.strangers[0][1]
+    if found.others and not found.has_state:
+        raise found.others[0].refused()
+    if found.logs and not found.has_state:
+        log, why = found.logs[0], "a log tells what was then, and not how the cluster is now"  # the first says most
+        raise log.source.refused(f"{log.meaning}: {log.text}", why=why, todo=f"ovnswap explain {log.id}; {PASTE}")
+    return found
+
+
+def _check_system(text: Text) -> None:
+    """Raises :class:`Refused` for the pods or containers of another system than Kube-OVN."""
+    for form, name in _OTHER_SYSTEMS if re.search(rf"{CENTRAL}(?!/\d)", text.content) is None else ():
+        if (found := form.search(text.content)) is not None:
+            source = Source(text.name, text.content.count("\n", 0, found.start()) + 1)
+            seen = f"{source}: {found[0]} is of {name}, and ovnswap is for Kube-OVN"
+            why = "its databases are placed and changed in other ways: no plan here would be right"
+            raise Refused(seen, why=why, todo=f"follow the documentation of {name}")
+
+
+def _in_time(told: list[T], sources: Sequence[Source]) -> list[T]:
+    """``told`` in the order of time, where that is known of all; the last of them counts."""
+    times = [source.at for source in sources if source.at is not None]
+    return [told[n] for n in sorted(range(len(told)), key=times.__getitem__)] if len(times) == len(told) else told
+
+
+def _read(found: Gathered, section: Section, told: Asked) -> None:
+    found.logs += log_lines(section, told.pod)
+    found.changes += changes(section)
+    pods, nodes, is_object = _objects(found, section)
+    understood = {change.source.line for change in found.changes if change.source.name == section.name}
+    if not is_object:
+        pods = tables.settled(list(tables.pod_rows(section)))
+        nodes = list(tables.node_rows(section))
+        found.workloads += tables.workload_rows(section)
+        understood.update(row.source.line for row in pods)
+        understood.update(row.source.line for row in nodes)
+        found.node_ips += details.node_ips(section, told)
+        found.pods_node_ips += details.pods_node_ips(section)
+        found.scaled += details.replicas(section)
+        found.enable_ssl += details.enable_ssl(section)
+        found.releases.read(section)  # of objects, nodes have the images of years
+    whole = not told.lists_some
+    for part in tables_of(pods):
+        found.pods.append(Listing(part[0].source, part, whole, is_object or all(row.whole for row in part)))
+        found.namespaces += [told.namespace] if told.namespace else []
+    for each in tables_of(nodes):
+        is_wide = all(row.labels_known and row.node.address for row in each)
+        found.nodes.append(Listing(each[0].source, each, whole, is_wide))
+    if described := tuple(tables.described_nodes(section)):
+        found.nodes.append(Listing(described[0].source, described, is_all=False, is_wide=False))
+        if not all(row.node.ready for row in described):  # a finding tells of it
+            understood.update(number for number, line in section.lines() if line.startswith((" ", "Taints:")))
+    for answer in answers(section):
+        understood |= {*range(answer.source.line, answer.last + 1)}
+        if isinstance(answer, Answer) and answer.status is None:
+            understood |= {number for number, line in section.lines() if classify_error(line) is not None}
+            if not (answer.pod or answer.host):  # nobody knows whose it is
+                found.troubles.append(Between(answer.source, answer.error, frozenset({answer.database.value})))
+        if isinstance(answer, Answer):
+            found.answers.append(answer)
+            found.namespaces += [told.namespace] if told.namespace else []
+        elif isinstance(answer, OtherDatabase):
+            found.others.append(answer)
+        else:
+            found.storage.append(answer)
+    if (listed := details.files(section, told)) is not None:
+        found.files.append(listed)
+    elif not is_object:
+        found.troubles += troubles(section, told.pod, understood)
+
+
+def _objects(found: Gathered, section: Section) -> tuple[list[PodRow], list[NodeRow], bool]:
+    """(pods, nodes, whether there are any objects); other objects are added to ``found``."""
+    pods, nodes, is_object = [], [], False
+    for one in objects(section):
+        is_object = True
+        kind = one.item["kind"]
+        if kind == "Pod":
+            row = as_pod(one)
+            if row is not None:
+                pods.append(row)
+                found.releases.take_image(one.item)
+        elif kind == "Node":
+            nodes.append(as_node(one))
+        elif kind:
+            found.objects.append(one)
+        else:
+            found.releases.take(one.item)
+    return pods, nodes, is_object
+
+
+def _only_error(text: Text) -> tuple[Source, str]:
+    """The error of a server, if the text has nothing else. Raises :class:`BadInput` for any other text."""
+    lines = plain(text.content).split("\n")
+    shown = "\n".join(
+        undecorated(line, lambda words: classify_error(words) is not None) for line in lines[:MOST_OF_ERROR]
+    )
+    if (error := classify_error(shown)) is not None:
+        return Source(text.name, error.line_number), error.line
+    if "\0" in text.content:
+        seen = f"{text.name} has nothing that tells of the cluster: it is no text, but compressed or of another program"
+        raise BadInput(seen, todo=f"unpack it (tar xf, gunzip, unzip) and name the text that was in it, or {PASTE}")
+    if is_cluster_file(text.content):
+        seen = f"{text.name} is a cluster's file that has nothing in it"
+        raise BadInput(seen, why="its script has ended early, and said why", todo="mend that, and run the script again")
+    first = next((line.strip() for line in shown.split("\n") if line.strip()), "")
+    begins = f": it begins with {first[:80]!r}" if first else ": it is empty"
+    raise BadInput(f"{text.name} has nothing that tells of the cluster{begins}", todo=PASTE)
+
+
+# -- whether all texts are of one cluster ------------------------------------------------------------------------------
+
+MOST_SHOWN = 3
+"""Addresses that a message names of each cluster."""
+
+
+class _Part(NamedTuple):
+    """One output: ``marks`` are the addresses, ids and names in it."""
+
+    source: Source
+    what: str
+    marks: frozenset[str]
+
+    @property
+    def addresses(self) -> tuple[str, ...]:
+        return tuple(sorted(filter(is_ip, self.marks)))
+
+
+def check_one_cluster(texts: Iterable[Gathered]) -> None:
+    """Raises :class:`BadInput` if the outputs fall into groups that share no address, id or name. Two groups count as
+    two clusters only if both have addresses of one family, or both a status: a node may have two families, and a
+    database has one."""
+    groups: list[list[_Part]] = []
+    for part in (part for found in texts for part in _outputs(found)):
+        same = [group for group in groups if any(part.marks & other.marks for other in group)]
+        groups = [group for group in groups if group not in same]
+        groups.append([*(one for group in same for one in group), part])
+    groups.sort(key=lambda group: (group[0].source.name, group[0].source.line))
+    for number, group in enumerate(groups):
+        for other in groups[number + 1 :]:
+            if _kinds(group) & _kinds(other):
+                raise other[0].source.refused(
+                    f"{_told(other[0])}, and {_told(group[0])} at {group[0].source}: these are two clusters",
+                    why="the texts share no address, id or name",
+                    todo="give the texts of one cluster. If it is one, add what connects them: "
+                    "kubectl get node -o wide, and kubectl -n kube-system get pod -o wide",
+                )
+
+
+def _outputs(found: Gathered) -> Iterator[_Part]:
+    for answer in found.answers:
+        if (status := answer.status) is not None:
+            hosts = [host_of(entry.address) for entry in status.servers]
+            marks = {host_of(status.address), *hosts, status.cluster_id or status.server_id, answer.pod}
+            yield _Part(answer.source, f"the {answer.database} status", frozenset(marks - {""}))
+    for pods in found.pods:
+        named = {name for row in pods.rows for name in (row.pod.name, row.pod.node, row.pod.address) if name}
+        yield _Part(pods.source, "the pod listing", frozenset(named))
+    for nodes in found.nodes:
+        if nodes.is_all and "|" not in nodes.source.command:
+            named = {name for row in nodes.rows for name in (row.node.name, row.node.address, *row.addresses) if name}
+            yield _Part(nodes.source, "the node listing", frozenset(named))
+
+
+def _kinds(group: list[_Part]) -> set[str]:
+    """The families of the group's addresses, and "status" if it has a status with addresses."""
+    families = {"IPv6" if ":" in address else "IPv4" for part in group for address in part.addresses}
+    return families | {"status" for part in group if part.what.endswith("status") and part.addresses}
+
+
+def _told(part: _Part) -> str:
+    addresses = part.addresses
+    return f"{part.what} has {join_list(addresses[:MOST_SHOWN])}{', ...' * (len(addresses) > MOST_SHOWN)}"

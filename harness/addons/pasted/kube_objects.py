@@ -1,0 +1,317 @@
+"""Kubernetes' objects in a text, as ``kubectl get -o json`` and ``-o yaml`` print them: lists and single ones.
+
+A listing may have thousands of objects of which few matter. JSON is decoded one object after another, and of YAML,
+which takes much longer, only what may matter is decoded at all.
+"""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Callable, Iterator, Mapping
+from dataclasses import dataclass, replace
+from functools import wraps
+from typing import Any, TypeVar
+
+from harness.addons.pasted.field_paths import MissingField, with_paths
+from harness.addons.pasted.kubectl_tables import NodeRow, PodRow
+from harness.addons.pasted.transcript import Section, Source
+from harness.cluster import CENTRAL, Workload, kube_objects
+from harness.cluster.addresses import is_ip
+from harness.cluster.object_names import is_label, is_object_name
+from harness.procedures.steps.base import MONITOR
+
+Object = Mapping[str, Any]
+T = TypeVar("T")
+
+KINDS = ("Node", "Pod", "Deployment", "DaemonSet", "StatefulSet")
+_WITH_TEMPLATE = ("Deployment", "DaemonSet", "StatefulSet", "ReplicaSet")
+"""The kinds of apps/v1 that have ``spec.template``."""
+LARGEST_YAML = 64 * 1024 * 1024
+"""Characters; decoding them takes a minute."""
+
+_SAVE = "save what kubectl prints into a file: kubectl get ... -o json >FILE"
+_DECODER = json.JSONDecoder()
+_LIST = re.compile(
+    r'\{\s*(?:"(?:apiVersion|kind)":\s*"(?P<first>[^"]*)",\s*|"metadata":\s*\{[^{}]*\},\s*)*"items":\s*\[', re.ASCII
+)
+_KIND = re.compile(r'"kind":\s*"(\w+)List"')
+_EMPTY = re.compile(r"""^\W*(?:(?:kind|apiVersion)\W+\w+\W+)*items["']?:\s*\[\s*\]""")
+_BEGINS = re.compile(r"^[ \t]*[\[{](?=\s*(?:[\"{\[\n}\]]|$))", re.M)
+_OURS = re.compile(r'"(?:kind|apiVersion|serverVersion)"')
+_QUOTED_KEYS = re.compile(r"""^([ -]*)["']([A-Za-z][\w./-]*)["']:(?=\s)""", re.M)
+"""Of YAML that quotes all that it can."""
+_BETWEEN = re.compile(r"[\s,]*")
+"""It matches everywhere."""
+
+
+@dataclass(frozen=True, slots=True)
+class Found:
+    """One object. ``item`` has at least ``kind``; ``listed``: it is one of a list, as kubectl prints it where no name
+    was given."""
+
+    source: Source
+    item: Object
+    listed: bool = False
+
+
+def objects(section: Section) -> Iterator[Found]:
+    """The objects in ``section`` that may tell of the cluster; an empty list of Deployments as an object ``List``.
+
+    Raises :class:`harness.errors.BadInput` for JSON or YAML of Kubernetes that is damaged or cut off.
+    """
+    text = section.text
+    if _QUOTED_KEYS.search(text) is not None and _BEGINS.search(text) is None:
+        text = _QUOTED_KEYS.sub(r"\1\2:", text)
+        section = replace(section, text=text)
+    if "deploy" in section.command and _EMPTY.search(text) is not None:
+        yield Found(section.source(), {"kind": "List"}, listed=True)
+    elif _OURS.search(text) is not None:
+        yield from _of_json(section)
+    elif "apiVersion:" in text or "serverVersion:" in text:
+        yield from _of_yaml(section)
+
+
+# -- JSON ------------------------------------------------------------------------------------------------------------
+
+
+def _of_json(section: Section) -> Iterator[Found]:
+    text, position = section.text, 0
+    number, counted = section.line, 0
+    while (begin := _BEGINS.search(text, position)) is not None:
+        position = start = begin.end() - 1
+        if _OURS.search(text, start, start + 2000) is None:
+            position += 1
+            continue
+        try:
+            for item, where, end in _decoded(text, start):
+                position = end
+                number, counted = number + text.count("\n", counted, where), where
+                yield from _relevant(item, section.source(number), listed=_LIST.match(text, start) is not None)
+        except (ValueError, RecursionError) as error:
+            line = section.line + text.count("\n", 0, max(getattr(error, "pos", 0), position))
+            seen = "the JSON text is damaged, or ends too early"
+            raise section.source(line).refused(seen, todo=_SAVE) from None
+
+
+def _decoded(text: str, start: int) -> Iterator[tuple[Any, int, int]]:
+    """(object, where it begins, where to go on) for each object of the list, or for the single one, at ``start``; at
+    last (None, ...) with the end of all."""
+    found = _LIST.match(text, start)
+    if found is None:
+        item, end = _DECODER.raw_decode(text, start)
+        yield from ((one, start, end) for one in _flat(item))
+        yield None, start, end
+        return
+    of_all = _KIND.search(text, start, found.end())
+    position = _BETWEEN.match(text, found.end()).end()  # type: ignore[union-attr]
+    while not text.startswith("]", position):
+        item, end = _DECODER.raw_decode(text, position)
+        if of_all is not None and isinstance(item, dict):
+            item.setdefault("kind", of_all[1])
+        yield item, position, end
+        position = _BETWEEN.match(text, end).end()  # type: ignore[union-attr]
+    opening = '{"items":['
+    _, end = _DECODER.raw_decode(opening + text[position : position + 10_000])
+    yield None, position, position + end - len(opening)
+
+
+def _relevant(item: Any, source: Source, *, listed: bool) -> Iterator[Found]:
+    """``item``, if it may tell of the cluster. Raises BadInput for what is a pod, a node or a workload by its content,
+    and has another kind."""
+    if not isinstance(item, dict):
+        return
+    if item.get("kind") not in KINDS and item.get("apiVersion", "v1") in ("v1", "apps/v1"):
+        _check_kind(item, source)
+    if item.get("kind") in KINDS or "serverVersion" in item:
+        yield Found(source, {"kind": "", **item}, listed)
+
+
+def _check_kind(item: Object, source: Source) -> None:
+    spec, status = item.get("spec"), item.get("status")
+    if isinstance(status, dict) and "nodeInfo" in status:
+        kinds: tuple[str, ...] = ("Node",)
+    elif isinstance(spec, dict) and "containers" in spec:
+        kinds = ("Pod",)
+    elif isinstance(spec, dict) and "template" in spec and item.get("apiVersion") != "v1":
+        kinds = _WITH_TEMPLATE
+    else:
+        return
+    written = json.dumps(item, default=str)
+    if item.get("kind") in kinds or (kinds != ("Node",) and CENTRAL not in written and "OVN_DB_IPS" not in written):
+        return
+    seen = f"the kind of this object is {item.get('kind')!r}" if item.get("kind") else "this object has no kind"
+    why, todo = f"by what is in it, it is a {' or '.join(kinds)}", "mend that line, or save anew what kubectl prints"
+    raise source.refused(seen, why=why, todo=todo)
+
+
+def _flat(item: Any) -> Iterator[Any]:
+    """``item``, or what is in it, if it is a list of objects."""
+    inside = item if isinstance(item, list) else item.get("items") if isinstance(item, dict) else None
+    if isinstance(inside, list):
+        for one in inside:
+            yield from _flat(one)
+    else:
+        yield item
+
+
+# -- YAML ------------------------------------------------------------------------------------------------------------
+
+
+_YAML_LINE = re.compile(r"\s|-(?:\s|$|--$)|#|[A-Za-z][\w./-]*:(?:\s|$)|$|\}|\]")
+_ITEM = re.compile(r"^(?P<indent> *)- apiVersion:", re.M)
+_YAML_KIND = re.compile(r"^\s*(?:- )?[\"']?kind[\"']?\s*: +[\"']?(\w+)", re.M)
+_YAML_PARTS = re.compile(r"^\s*[\"']?(?:containers|nodeInfo)[\"']?\s*:", re.M)
+
+
+def _of_yaml(section: Section) -> Iterator[Found]:
+    import yaml  # takes long to load, and most texts have none
+
+    from harness.util.yaml_loader import TooManyValues, load
+
+    if len(section.text) > LARGEST_YAML:
+        seen = f"more than {LARGEST_YAML >> 20} MiB of YAML"
+        raise section.source().refused(seen, todo="take -o json, which is read much faster")
+    for line, text, listed in _documents(section):
+        if not _may_matter(text):
+            continue
+        source = section.source(line)
+        try:
+            item = load(text)
+        except (yaml.YAMLError, RecursionError, ValueError) as error:
+            mark = getattr(error, "problem_mark", None)
+            where = section.source(line + (mark.line if mark is not None else 0))
+            todo = "save what kubectl prints into a file: kubectl get ... -o yaml >FILE"
+            seen = "the YAML text is damaged, or ends too early"
+            raise where.refused(str(error) if isinstance(error, TooManyValues) else seen, todo=todo) from None
+        for one in _flat(item):
+            yield from _relevant(one, source, listed=listed or one is not item)
+
+
+def _may_matter(text: str) -> bool:
+    """Whether the document may have something that matters: told without decoding it."""
+    if "serverVersion:" in text:
+        return True
+    kinds = set(_YAML_KIND.findall(text))
+    if kinds == {"Pod"} or kinds.isdisjoint((*KINDS, "List")):
+        is_ours = CENTRAL in text or "OVN_DB_IPS" in text or "nodeInfo" in text
+        return is_ours and _YAML_PARTS.search(text) is not None
+    return True
+
+
+def _documents(section: Section) -> Iterator[tuple[int, str, bool]]:
+    """(line, text, whether it is one of a list) of each object: of a list's items each by itself, without its
+    indentation."""
+    lines = section.text.split("\n")
+    position = 0
+    while position < len(lines):
+        if not re.match(r"(?:apiVersion|kind|items|clientVersion|serverVersion):|- apiVersion:", lines[position]):
+            position += 1
+            continue
+        end = position
+        while end < len(lines) and lines[end] != "---" and _YAML_LINE.match(lines[end]) is not None:
+            end += 1
+        text = "\n".join(lines[position:end])
+        yield from _split(text, section.line + position)
+        position = end + 1
+
+
+def _split(text: str, line: int) -> Iterator[tuple[int, str, bool]]:
+    first = _ITEM.search(text)
+    if first is None:
+        yield line, text, False
+        return
+    indent = first["indent"]
+    starts = [found.start() for found in re.finditer(rf"^{indent}- ", text[first.start() :], re.M)]
+    starts = [first.start() + start for start in starts]
+    last = re.compile(r"^[A-Za-z]", re.M).search(text, starts[-1])
+    ends = [*starts[1:], last.start() if last is not None else len(text)]
+    counted = 0
+    for start, end in zip(starts, ends, strict=True):
+        line, counted = line + text.count("\n", counted, start), start
+        prefix = re.compile(rf"^{indent}  ", re.M)
+        yield line, prefix.sub("", f"{indent}  {text[start + len(indent) + 2 : end]}"), True
+
+
+# -- as the rows that tables give, so that both are combined in the same way -------------------------------------------
+
+
+def _rejects_malformed(read: Callable[[Found], T]) -> Callable[[Found], T]:
+    """Make ``read`` raise :class:`BadInput` for an object with a missing field or a value of the wrong type."""
+
+    @wraps(read)
+    def checked(found: Found) -> T:
+        kind = found.item["kind"]
+        try:
+            try:
+                return read(found)
+            except KeyError:  # Tracking paths needs a copy of the object, so it is only done after a failure.
+                return read(replace(found, item=with_paths(found.item)))
+        except KeyError as error:
+            raise found.source.refused(f"this {kind} lacks the required field {error.args[0]}", todo=_SAVE) from None
+        except (LookupError, TypeError, AttributeError, ValueError, RecursionError):
+            problem = f"this {kind} has a value of another type than kubectl writes, such as text for a number"
+            raise found.source.refused(problem, todo=_SAVE) from None
+
+    return checked
+
+
+@_rejects_malformed
+def as_pod(found: Found) -> PodRow | None:
+    """The pod, with times in seconds since 1970; None if it has nothing to do with ovn-central."""
+    item = found.item
+    name, spec = str(item["metadata"]["name"]), item["spec"]
+    variables = (e.get("name") for c in spec["containers"] for e in c.get("env") or [])
+    is_ours = (item["metadata"].get("labels") or {}).get("app") in (CENTRAL, MONITOR)
+    if not is_ours and not any(one in ("NODE_IPS", "OVN_DB_IPS") for one in variables):
+        return None
+    container = CENTRAL if name.startswith(f"{CENTRAL}-") else kube_objects.container_with(spec, "OVN_DB_IPS")
+    one = kube_objects.pod(item, container, 0.0)
+    _check_names(found.source, {"pod": one.name or None, "node": one.node or ""}, one.address)
+    return PodRow(found.source, str(item["metadata"].get("namespace", "")), one, None, since_1970=True)
+
+
+@_rejects_malformed
+def as_node(found: Found) -> NodeRow:
+    """The node, with all its internal addresses."""
+    item = found.item
+    one = kube_objects.node(item, ())
+    internal = [a["address"] for a in item["status"].get("addresses") or [] if a["type"] == "InternalIP"]
+    version = str(item["status"]["nodeInfo"]["kubeletVersion"]).removeprefix("v").split(".")
+    release = int(version[0]), int(version[1])
+    if kube_objects.condition(item, "Ready") is None:
+        raise MissingField("status.conditions[type=Ready]")
+    for address in internal or [None]:
+        _check_names(found.source, {"node": one.name or None}, address)
+    wrong = next((f"{key}={value}" for key, value in one.labels.items() if not is_label(key, str(value))), None)
+    if wrong is not None:
+        raise found.source.refused(f"{wrong!r} is no label", todo=_SAVE)
+    return NodeRow(found.source, one, True, release, None, tuple(internal))
+
+
+@_rejects_malformed
+def as_workload(found: Found) -> Workload | None:
+    """The workload, if it is ovn-central, connects to it or watches it."""
+    item = found.item
+    template = item["spec"]["template"]["spec"]
+    name = str(item["metadata"]["name"])
+    has_addresses = any(e["name"] == "OVN_DB_IPS" for c in template["containers"] for e in c.get("env") or [])
+    if name not in (CENTRAL, MONITOR) and not has_addresses:
+        return None
+    container = CENTRAL if name == CENTRAL else kube_objects.container_with(template, "OVN_DB_IPS")
+    one = kube_objects.workload(str(item["kind"]), item, container)
+    _check_names(found.source, {"workload": one.name or None}, None)
+    for variable in ("NODE_IPS", "OVN_DB_IPS"):
+        wrong = [part for part in one.env.get(variable, "").split(",") if part.strip() and not is_ip(part.strip())]
+        if wrong and one.kind != "StatefulSet":
+            raise found.source.refused(f"{variable} has {wrong[0]!r}, which is no IP address", todo=_SAVE)
+    return one
+
+
+def _check_names(source: Source, names: Mapping[str, Any], address: str | None) -> None:
+    """Raises BadInput for names that must not get into a command. A pod that is not scheduled has "" as its node."""
+    for kind, name in names.items():
+        if name != "" and not (isinstance(name, str) and is_object_name(name)):
+            raise source.refused(f"{name!r} is no {kind} name", todo=_SAVE)
+    if address is not None and not is_ip(address):
+        raise source.refused(f"{address!r} is no IP address", todo=_SAVE)

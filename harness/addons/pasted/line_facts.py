@@ -1,0 +1,161 @@
+"""Reads facts that are in single lines: NODE_IPS, replicas, releases, and files in a directory."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass, field
+from typing import Any
+
+from harness.addons.pasted.transcript import Asked, Section, Source
+from harness.cluster import CENTRAL
+from harness.cluster.addresses import is_ip, split_list
+
+# -- NODE_IPS --------------------------------------------------------------------------------------------------------
+
+_VALUE = r"[\"']?(?P<value>[0-9a-fA-F][0-9a-fA-F.:, ]*?)[\"']?,?\s*"
+_NODE_IPS = re.compile(rf"(?:.*[\s\"'-])?NODE_IPS[\"']?\s*[:=]\s*{_VALUE}")
+_NAME = re.compile(r".*\"?name\"?:\s*[\"']?NODE_IPS[\"']?,?\s*")
+_WITHOUT_VALUE = re.compile(r"\s*NODE_IPS[:=]\s*")
+_ITS_VALUE = re.compile(rf"[\s>|-]*\"?value\"?:\s*{_VALUE}")
+
+
+def node_ips(section: Section, told: Asked) -> Iterator[tuple[Source, tuple[str, ...]]]:
+    """NODE_IPS of the Deployment, from any line that has it: an object, ``kubectl describe``, a variable, a jsonpath;
+    () where it is empty.
+
+    A pod's own value is not used, because it may be older, nor a typed one, because it may not have taken effect.
+    Raises BadInput for a list of anything but addresses.
+    """
+    if "NODE_IPS" not in section.text + section.command or {"pod", "pods", "po"}.intersection(told.words):
+        return
+    lines = section.lines()
+    for position, (number, line) in enumerate(lines):
+        if "NODE_IPS" not in line and "NODE_IPS" not in section.command:
+            continue
+        found = None if "set env" in line else _NODE_IPS.fullmatch(line)
+        if found is None and _NAME.fullmatch(line) is not None and position + 1 < len(lines):
+            found = _ITS_VALUE.fullmatch(lines[position + 1][1])
+        if found is None and "jsonpath" in section.command:
+            found = re.fullmatch(rf"\s*{_VALUE}", line)
+        if found is not None and (addresses := split_list(found["value"])):
+            source = section.source(number)
+            if len(set(addresses)) != len(addresses) or not all(map(is_ip, addresses)):
+                seen = f"NODE_IPS {found['value']!r} is no list of different IP addresses"
+                raise source.refused(seen, todo="kubectl -n kube-system get deployment ovn-central -o yaml")
+            yield source, addresses
+        elif _WITHOUT_VALUE.fullmatch(line) and not any(
+            re.match(r"\s*[0-9]", below) for _, below in lines[position + 1 : position + 2]
+        ):
+            yield section.source(number), ()
+
+
+_LEFT_OUT = re.compile(r"host ip \S+ not in env NODE_IPS (?P<value>[0-9a-fA-F.:,]+)")
+
+
+def pods_node_ips(section: Section) -> Iterator[tuple[Source, tuple[str, ...]]]:
+    """NODE_IPS of a pod that does not start, because its own address is missing there (dist/images/start-db.sh)."""
+    for number, line in section.lines() if "not in env NODE_IPS" in section.text else ():
+        if (found := _LEFT_OUT.search(line)) is not None and all(map(is_ip, split_list(found["value"]))):
+            yield section.source(number), split_list(found["value"])
+
+
+_SSL = re.compile(r"\bENABLE_SSL\b[\"']?(?: is set to|\s*[:=]|,?\s+\"?value\"?:)\s*[\"']?(true|false)\b")
+
+
+def enable_ssl(section: Section) -> list[str]:
+    """ENABLE_SSL as a variable, or as pods print it when they start (dist/images/start-db.sh)."""
+    return _SSL.findall(section.text) if "ENABLE_SSL" in section.text else []
+
+
+_SCALED = re.compile(r"(?=.*\bscale\b)(?=.*\bovn-central\b).*--replicas[= ](\d{1,4})\b")
+_DESIRED = re.compile(r"^Name: +ovn-central\n(?:(?!Name:).*\n)*?Replicas: +(\d{1,4}) desired", re.MULTILINE)
+
+
+def replicas(section: Section) -> Iterator[tuple[Source, int]]:
+    """Of ovn-central, by ``kubectl scale`` that has worked, or by ``kubectl describe``."""
+    scaled = _SCALED.match(section.command) if "ovn-central scaled" in section.text else None
+    if found := scaled or (" desired |" in section.text and _DESIRED.search(section.text)):
+        yield section.source(), int(found[1])
+
+
+# -- releases --------------------------------------------------------------------------------------------------------
+
+_SERVER_VERSION = re.compile(r"Server Version:.{0,300}?v(?P<major>[0-9]{1,2})\.(?P<minor>[0-9]{1,3})\.")
+_OVS = re.compile(
+    r"(?:ovsdb-server|ov[sn]-appctl|ovs-vswitchd|ovs-vsctl) \(Open vSwitch\) ([0-9]+\.[0-9]+\.[0-9]+)"
+    r"|Open vSwitch Library ([0-9]+\.[0-9]+\.[0-9]+)"
+)
+_IMAGE = re.compile(r"/kube-ovn(?:-[a-z]+)?:(v[0-9]+\.[0-9]+\.[0-9]+)")
+
+
+@dataclass(slots=True)
+class Releases:
+    """Releases in the texts. ``kube_ovn`` may have several, during an upgrade."""
+
+    kubernetes: tuple[int, int] | None = None
+    ovs: str = ""
+    kube_ovn: list[str] = field(default_factory=list)
+
+    def read(self, section: Section) -> None:
+        if (found := _SERVER_VERSION.search(section.text)) is not None:
+            self.kubernetes = int(found["major"]), int(found["minor"])
+        if "Open vSwitch" in section.text and (found := _OVS.search(section.text)) is not None:
+            self.ovs = found[1] or found[2]
+        if "/kube-ovn" in section.text:
+            for found in _IMAGE.finditer(section.text):
+                line = section.text[section.text.rfind("\n", 0, found.start()) + 1 : found.start()]
+                if re.search(r"\b(?:docker|nerdctl|crictl|helm|podman)\b(?!\.io)", line) is None:
+                    self.kube_ovn.append(found[1])
+
+    def take_image(self, pod: Mapping[str, Any]) -> None:
+        """Take the release from a pod's object, if it belongs to ovn-central."""
+        for container in pod["spec"]["containers"]:
+            image = _IMAGE.search(str(container.get("image", "")))
+            if container.get("name") == CENTRAL and image is not None:
+                self.kube_ovn.append(image[1])
+
+    def take(self, version: Mapping[str, Any]) -> None:
+        """``kubectl version -o json``."""
+        found = re.match(r"v([0-9]{1,2})\.([0-9]{1,3})\.", str((version.get("serverVersion") or {}).get("gitVersion")))
+        if found is not None:
+            self.kubernetes = int(found[1]), int(found[2])
+
+
+# -- files -----------------------------------------------------------------------------------------------------------
+
+_LONG = re.compile(r"[-dlbcps][-rwxsStT]{9}[.+@]?\s+[0-9]+\s+\S+\s+\S+\s+[0-9,]+\s+\S+\s+\S+\s+\S+\s+(?P<name>.+)")
+_ABSENT = re.compile(r"ls: .*No such file or directory")
+
+
+@dataclass(frozen=True, slots=True)
+class Files:
+    """The output of ``ls`` for a directory, in a pod or on a host."""
+
+    source: Source
+    directory: str
+    names: tuple[str, ...]
+    pod: str
+    host: str
+
+
+def files(section: Section, told: Asked) -> Files | None:
+    """The files that ``ls`` listed in a directory of databases; None for any other command."""
+    words = (*(() if told.pod or told.program == "ssh" else (told.program,)), *told.words)
+    if not words or words[0] not in ("ls", "ll"):
+        return None
+    directory = next((word.rstrip("/") for word in words[1:] if word.startswith("/")), "")
+    if "ovn" not in directory:
+        return None
+    lines = [line.strip() for _, line in section.lines() if line.strip()]
+    if not any(_ABSENT.match(line) for line in lines) and any(line.startswith("ls: ") for line in lines):
+        return None  # it could not be looked at
+    found = []
+    for line in lines:
+        long = _LONG.fullmatch(line)
+        if long is not None:
+            found.append(long["name"].partition(" -> ")[0])
+        elif not re.match(r"total [0-9]|ls: ", line):
+            found += line.split()
+    names = tuple(sorted(one for one in set(found) if one not in (".", "..")))
+    return Files(section.source(), directory, names, told.pod, told.host)

@@ -1,0 +1,112 @@
+"""What lines in the logs of ovsdb-server and ovn-central mean. A log tells of the past, so no plan is made from it."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+from dataclasses import dataclass
+
+from harness.addons.pasted.transcript import Section, Source
+
+
+@dataclass(frozen=True, slots=True)
+class LogLine:
+    """``text`` is the line, or what tells of it; ``meaning`` is what it says. ``ovnswap explain`` tells of ``id``.
+    ``pod``: whose log it is, "" if the command does not say."""
+
+    source: Source
+    text: str
+    meaning: str
+    id: str
+    pod: str = ""
+
+
+_MEANINGS = (
+    (
+        (
+            "attempts to truncate log",
+            "advances commit index to",
+            "detected database corruption",
+            "error reading record",
+            "Parsing raft header failed",
+            "is corrupted, ",
+            "failed to get live cluster ID for ",
+        ),
+        "the file of a database is damaged",
+        "damaged-file",
+    ),
+    (("No space left on device",), "a disk was full", "disk-full"),
+    (
+        ("server left the cluster", "server has left the cluster", "not found in server list"),
+        "a server was kicked, and starts with its old files",
+        "kicked-server",
+    ),
+    (
+        ("not in env NODE_IPS",),
+        "an ovn-central pod can't start, because NODE_IPS lacks the address of its node",
+        "not-in-node-ips",
+    ),
+    (
+        ("removing db file ", "cluster may have incomplete membership"),
+        "a leader had fewer members than NODE_IPS has addresses, and has deleted its database",
+        "VERSION",
+    ),
+    (("failed: wrong cluster ",), "servers of two clusters ask each other", "second-cluster"),
+    (
+        ("found another ovn-nb leader at ", "found another ovn-sb leader at ", "conflicting live cluster IDs "),
+        "two servers have led one database, each a cluster of its own",
+        "second-cluster",
+    ),
+    (("certificate verify failed",), "servers refuse each other's certificates", "tls-rotation"),
+    (
+        ("failed to load client certificates", "must be configured to use SSL"),
+        "a server can't read its certificates: the Secret kube-ovn-tls is missing, or not mounted",
+        "tls-rotation",
+    ),
+    (
+        ("misrouted message (addressed to ",),
+        "a server has lost its files, and another one still asks for it by its old id",
+        "GHOST",
+    ),
+    (("ovsdb-client: failed to connect to ",), "a database server does not run, or does not answer", "ALIVE"),
+    (
+        (
+            "timeout expired, starting election",
+            "disconnected from cluster; trying another server",
+            "ignoring vote request received after only ",
+        ),
+        "a server has not heard of a leader for a while",
+        "LEADER",
+    ),
+)
+"""Words in a line, their meaning, and the id of the finding; the most telling first."""
+_LOGGED = re.compile(
+    r"\|(?:EMER|ERR|WARN|INFO|DBG)\||\bovsdb-\w+: |\.go:[0-9]+\]|^detected |ERROR! host ip |: Parsing raft |"
+    r"^(?:ovn db file|conflicting live|failed to get live) "
+)
+
+_WORDS = (re.escape(each) for words, _, _ in _MEANINGS for each in words)
+_STARTS = r"^ *\* (?:ovn\S+ is not running|Starting ov|Waiting for OVN_)"
+"""What ovn-ctl prints in each start of a pod."""
+_TOLD = re.compile(rf"{_STARTS}|\|(?:INFO|DBG)\|(?!.*(?:leaving|removing) )|^I\d{{4}} .*\.go:\d+\]|{'|'.join(_WORDS)}")
+
+LONGEST = 200
+"""Most characters of a line that are shown; of a longer line, the part that tells the cause."""
+
+
+def is_told(line: str) -> bool:
+    """Whether a line is of a log, and has a meaning here, or tells of no error."""
+    return _TOLD.search(line) is not None
+
+
+def log_lines(section: Section, pod: str) -> Iterator[LogLine]:
+    """The first line of each meaning, the one that says most before the others."""
+    text = section.text
+    for words, meaning, name in _MEANINGS:
+        for at in (text.find(each) for each in words):
+            start = text.rfind("\n", 0, max(at, 0)) + 1
+            line = text[start:].partition("\n")[0].strip() if at >= 0 else ""
+            if _LOGGED.search(line) is not None:
+                told = line if len(line) <= LONGEST else f"... {text[at : at + LONGEST].splitlines()[0]}"
+                yield LogLine(section.source(section.line + text.count("\n", 0, start)), told, meaning, name, pod)
+                break

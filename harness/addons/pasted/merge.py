@@ -1,0 +1,406 @@
+"""One cluster from everything that was gathered, and in words what no text tells."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass, replace
+
+from harness.addons.pasted import server_reports as members
+from harness.addons.pasted.facts import Gathered
+from harness.addons.pasted.installation import (
+    Installation,
+    central,
+    check_place,
+    check_scale,
+    installation,
+    node_ips,
+    workloads,
+)
+from harness.addons.pasted.interleaved_commands import Between
+from harness.addons.pasted.kubectl_tables import NODES, NodeRow, PodRow, pods_command
+from harness.addons.pasted.listings import chosen, completed, rows_of
+from harness.addons.pasted.server_reports import Place
+from harness.addons.pasted.staleness import worth
+from harness.addons.pasted.transcript import Source
+from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Fact, Node, NodeFiles, Report, Versions
+from harness.cluster.addresses import host_of, join_list
+from harness.cluster.object_names import is_namespace
+from harness.cluster.raft_status import has_no_cluster
+from harness.cluster.rollout_order import COST_SINCE
+from harness.errors import BadInput
+from harness.procedures.steps.command_lines import every_status
+
+
+@dataclass(frozen=True, slots=True)
+class Unread:
+    """Lines that seem to matter and could not be read, with the cause."""
+
+    name: str
+    line: int
+    text: str
+    cause: str
+
+
+@dataclass(frozen=True, slots=True)
+class KnownCluster:
+    """What the texts tell. ``view.unknown`` names the facts that none of them has; ``assumptions`` are in words;
+    ``files`` maps nodes to what lies in their database directories, where the texts say it."""
+
+    view: ClusterView
+    assumptions: tuple[str, ...] = ()
+    files: Mapping[str, NodeFiles] | None = None
+    unread: tuple[Unread, ...] = ()
+
+
+def combined(
+    found: Gathered, namespace: str | None, given: Sequence[str] | None, *, partly: bool = False
+) -> KnownCluster:
+    """The cluster. ``namespace`` and ``given``, which is NODE_IPS, overrule the texts.
+
+    Raises :class:`BadInput` where texts contradict each other, or tell too little: for a plan, or, if ``partly``, for
+    anything.
+    """
+    where = _namespace(found, namespace)
+    check_scale(found, where)
+    if partly and not found.pods and all(answer.status is None for answer in found.answers):
+        _only_errors(found, where)
+    listed = _pods(found, where, partly and bool(found.answers))
+    rows = rows_of(chosen(found.nodes, "node listing", f"paste one listing: {NODES}"))
+    addresses = node_ips(found, where, given)
+    hosts, ended = _hosts(listed, rows)
+    everyone = _everyone((*hosts, *ended), rows, addresses)
+    by_name = {node.address: node.name for node in everyone} | {node.name: node.name for node in everyone}
+    place = Place({row.pod.name: row.pod.node or "" for row in listed}, by_name)
+    reports = _reports(found, place, listed, everyone, None if partly else len(hosts), where)
+    order = addresses
+    if not order and () not in [one for _, one in found.node_ips[-1:]]:  # which says that it is empty
+        order = _usual_order(reports, listed, hosts)
+    names = {host.name for host in hosts}
+    told = installation(found, everyone, [node for node in everyone if node.name in names], where)
+    usual = {"NODE_IPS": join_list(order), **({"ENABLE_SSL": found.enable_ssl[-1]} if found.enable_ssl else {})}
+    pods = tuple(row.pod if row.pod.env or row.pod.app != CENTRAL else replace(row.pod, env=usual) for row in listed)
+    objects, clients_seen = workloads(found, told, pods, (len(hosts), len(everyone)), usual["NODE_IPS"], where)
+    without = [row for row in rows if not row.node.address and row.node.name not in names]
+    # The release of the oldest kubelet. The API server may be newer (Kubernetes' version skew policy), so an old
+    # kubelet does not tell how pods are chosen.
+    release = min((row.kubernetes for row in rows), default=Versions().kubernetes)
+    known = {
+        Fact.NODE_IPS: bool(addresses),
+        Fact.CLIENTS: clients_seen,
+        Fact.KUBE_OVN: bool(told.release),
+        Fact.KUBERNETES: found.releases.kubernetes is not None or release >= COST_SINCE,
+        Fact.READY_SINCE: all(row.since_1970 for row in listed),
+        Fact.NODES: any(listing.is_all for listing in found.nodes) and not without,
+        Fact.STORAGE: all(one.status.storage is not None for one in reports if one.status is not None),
+        **dict.fromkeys(told.known, True),
+    }
+    known[Fact.LABELLED] = all(row.labels_known for row in rows) and all(map(known.get, (Fact.LABEL, Fact.NODES)))
+    between = worth(found, everyone, pods, members.overruled(found.answers, reports, place))
+    # Where the label is not known, or not the labels of a node, the nodes that run ovn-central have it.
+    labelled = names | {node.name for node in ended if node.address in order}
+    labelled -= {row.node.name for row in rows if row.labels_known and Fact.LABEL in told.known}
+    label = dict([told.label])
+    view = ClusterView(
+        at=0.0,
+        namespace=where,
+        label=told.label,
+        directory=told.directory,
+        nodes=tuple(replace(one, labels={**one.labels, **label}) if one.name in labelled else one for one in everyone),
+        pods=pods,
+        workloads=objects,
+        reports=reports,
+        versions=Versions(found.releases.kubernetes or release, told.release, found.releases.ovs),
+        unknown=frozenset(fact for fact in Fact if not known.get(fact)),
+        remarks=between.remarks,
+    )
+    listings = ((place.by_pod.get(one.pod) or place.by_address.get(one.host), one.names) for one in found.files)
+    files = {node: NodeFiles(node, names) for node, names in listings if node}
+    unread = _unread(view, found, told, without, between.earlier)
+    return KnownCluster(view, tuple(_assumed(view, found)), files or None, tuple(unread))
+
+
+# -- namespace and pods ----------------------------------------------------------------------------------------------
+
+
+def _namespace(found: Gathered, given: str | None) -> str:
+    if given is not None:
+        if not is_namespace(given):
+            raise BadInput(f"{given!r} is no namespace", todo="name the one of deployment/ovn-central: -n kube-system")
+        return given
+    rows = [row for listing in found.pods for row in listing.rows if row.pod.app == CENTRAL]
+    objects = (one.item["metadata"] for one in found.objects if isinstance(one.item.get("metadata"), dict))
+    named = (
+        dict.fromkeys(row.namespace for row in rows if row.namespace)
+        or dict.fromkeys(found.namespaces)
+        or dict.fromkeys(str(m["namespace"]) for m in objects if m.get("name") == CENTRAL and m.get("namespace"))
+    )
+    if len(named) > 1:
+        seen = f"there is ovn-central in each of the namespaces {', '.join(named)}"
+        raise BadInput(seen, todo="name one of them: -n NAMESPACE")
+    return next(iter(named), "kube-system")
+
+
+def _pods(found: Gathered, namespace: str, partly: bool) -> tuple[PodRow, ...]:
+    """The pods of the one listing that holds, ovn-central's first. If ``partly``, there may be none whose node is
+    known."""
+    todo = f"paste what this prints: {pods_command(namespace)}"
+    here = []
+    for listing in found.pods:
+        own = tuple(row for row in listing.rows if row.namespace in ("", namespace))
+        if any(row.pod.app == CENTRAL for row in own):
+            here.append(replace(listing, rows=own))
+    wide = {row.pod.name: row for listing in here for row in listing.rows if row.whole}
+    rows = tuple(completed(row, wide.get(row.pod.name, row)) for row in rows_of(chosen(here, "pod listing", todo)))
+    lost = next((row for row in rows if not row.whole and row.pod.active), None)
+    if lost is not None and (wide or not partly):
+        raise lost.source.refused(f"{lost.pod.name} has no IP and NODE", why="a plan needs both", todo=todo)
+    rows = tuple(row for row in rows if row.whole)
+    if not rows and not partly:
+        check_place(found)
+        raise BadInput("there is no ovn-central pod in what was given", todo=todo)
+    # The time of the newest listing with objects; at least that of the last thing that happened to a pod.
+    clocks = [listing.source.at for listing in found.pods if listing.source.at is not None]
+    now = max([*clocks, *(row.pod.ready_since or 0.0 for row in rows if row.since_1970)], default=0.0)
+    causes = {log.pod: log for log in reversed(found.logs) if log.pod and log.id != "LEADER"}
+    told = []
+    for row in rows:
+        pod, log = row.pod, causes.get(row.pod.name)
+        if row.since_1970:
+            since, made = (moment - now if moment is not None else None for moment in (pod.ready_since, pod.created))
+            pod = replace(pod, ready_since=since, created=made)
+        if log is not None and not pod.ready:
+            cause = f"{pod.reason or 'not Ready'}; its log: {log.meaning}: ovnswap explain {log.id}"
+            pod = replace(pod, reason=cause)
+        told.append(replace(row, pod=pod))
+    return tuple(told)
+
+
+# -- nodes -----------------------------------------------------------------------------------------------------------
+
+
+def _hosts(listed: Sequence[PodRow], rows: Sequence[NodeRow]) -> tuple[tuple[Node, ...], tuple[Node, ...]]:
+    """(the nodes that run ovn-central, nodes on which its pod has ended for good), in the order of the pods, with the
+    address that a pod there has: its node's own.
+
+    Raises :class:`BadInput` where two live pods can't both be right.
+    """
+    central = [row for row in listed if row.pod.app == CENTRAL and row.pod.node and row.pod.address]
+    live = [row for row in central if row.pod.active] or central
+    first: dict[str, PodRow] = {}
+    at: dict[str, PodRow] = {}
+    for row in [*live, *(row for row in central if row not in live and row.pod.terminating)]:
+        node, address = str(row.pod.node), str(row.pod.address)
+        other = first.setdefault(node, row)
+        same = at.setdefault(address, row) if row.pod.active else row
+        why = ""
+        if other.pod.address != address and row.pod.active and other.pod.active:
+            seen = f"node {node} is there twice, with {other.pod.address} and {address}: the lines are cut off"
+            todo = f"write whole lines to a file: {pods_command(row.namespace or 'kube-system')} >FILE"
+            raise row.source.refused(seen, why="the rest of the nodes' names is missing at the right", todo=todo)
+        if other is not row and row.pod.active and other.pod.active:
+            why = f"node {node} is there twice, with {other.pod.name} and {row.pod.name}"
+        elif same.pod.node != node:
+            why = f"{row.pod.name} is on {node} with {address}, and {same.pod.name} on {same.pod.node}"
+        if why:
+            todo = "paste one listing, taken at one time"
+            raise row.source.refused(why, why="ovn-central uses the node's address, once on each", todo=todo)
+    if listed and not (first or rows):
+        raise BadInput("there is no ovn-central pod with an address", todo="wait until the pods run")
+    ready = {row.node.name: row.node.ready for row in rows}
+    over = {str(row.pod.node): row for row in central if row.pod.node not in first and row.pod.address not in at}
+
+    def nodes(some: Mapping[str, PodRow]) -> tuple[Node, ...]:
+        return tuple(Node(name, str(row.pod.address), ready=ready.get(name, True)) for name, row in some.items())
+
+    return nodes(first), nodes(over)
+
+
+def _everyone(hosts: Sequence[Node], rows: Sequence[NodeRow], listed: tuple[str, ...]) -> tuple[Node, ...]:
+    """All nodes: first the nodes of pods that no listing has, then the listed nodes that have an address. These keep
+    the listing's order, which a real cluster has too."""
+    by_name = {row.node.name: row for row in rows}
+    found = []
+    for host in hosts:
+        row = by_name.pop(host.name, None)
+        if row is None:
+            cut = next((name for name, other in by_name.items() if other.node.address == host.address), None)
+            if cut is not None:
+                seen = f"{cut} has {host.address} here, and a pod's line has {host.name} with it"
+                raise by_name[cut].source.refused(seen, why=_OWN, todo="paste both listings anew, from one cluster")
+            found.append(host)
+            continue
+        own = row.addresses or (row.node.address or host.address,)
+        if host.address not in own and row.node.ready:
+            seen = f"{host.name} has {', '.join(own)} here, and {host.address} in the line of its pod"
+            raise row.source.refused(seen, why=_OWN, todo="paste both listings anew, from one cluster")
+        found.append(replace(row.node, address=host.address if host.address in own else own[0]))
+    for row in by_name.values():
+        address = next((one for one in row.addresses if one in listed), row.node.address)
+        family = [one for one in row.addresses if not hosts or (":" in one) == (":" in hosts[0].address)]
+        if address not in listed and family:
+            address = family[0]
+        if address:
+            found.append(replace(row.node, address=address))
+    position = {row.node.name: number for number, row in enumerate(rows)}
+    found.sort(key=lambda node: position.get(node.name, -1))
+    at: dict[str, Node] = {}
+    for node in found:
+        if (other := at.setdefault(node.address, node)) is not node:
+            row = next(row for row in rows if row.node.name in (node.name, other.name))
+            seen = f"{other.name} and {node.name} both have {node.address}"
+            raise row.source.refused(seen, todo=f"paste one listing: {NODES}")
+    return tuple(found)
+
+
+_OWN = "ovn-central uses the node's own address"
+
+
+# -- servers ---------------------------------------------------------------------------------------------------------
+
+
+def _only_errors(found: Gathered, namespace: str) -> None:
+    """Raises :class:`BadInput` with what a server said in place of its status, where nothing else is known."""
+    said = [(one.source, one.error, one.database) for one in found.answers]
+    said += [(source, words, Database.NB) for source, words in found.errors]
+    for source, words, database in said[:1]:
+        why = "none of its databases is clustered" if has_no_cluster(words) else ""
+        todo = f"ask every server: {every_status(database, namespace)}"
+        raise source.refused(f"the server answered: {words}", why=why, todo=todo)
+
+
+def _reports(
+    found: Gathered, place: Place, listed: Sequence[PodRow], nodes: Sequence[Node], hosts: int | None, namespace: str
+) -> tuple[Report, ...]:
+    """What holds of each server. ``hosts``: how many nodes run ovn-central; None if one server's status is enough."""
+    reports = members.reports(found.answers, place)
+    if hosts is not None:
+        _both_databases(found, reports, hosts, namespace, all(node.ready for node in nodes))
+    reports = members.with_storage(reports, found.storage, found.answers, place)
+    # Servers that others still hear from are left out if their pods have just been replaced: there is no pod on their
+    # nodes, and as many pods wait for a node.
+    central = [row.pod for row in listed if row.pod.app == CENTRAL and row.pod.active]
+    at = {node.address for node in nodes if any(pod.node == node.name for pod in central)}
+    at |= {str(pod.address) for pod in central}
+    gone = {host_of(one.status.address) for one in reports if one.derived and one.status is not None} - at
+    if len(gone) <= sum(pod.node is None for pod in central):
+        reports = tuple(
+            one for one in reports if not (one.derived and one.status and host_of(one.status.address) in gone)
+        )
+    if listed:
+        _complete(reports, listed, nodes, namespace)
+    return reports
+
+
+def _both_databases(found: Gathered, reports: Sequence[Report], hosts: int, namespace: str, all_up: bool) -> None:
+    """Raises :class:`BadInput` if a database has no status, unless as many servers were asked as there are ``hosts``:
+    only then is it known that no server has a status to give."""
+    told = {database: [report for report in reports if report.database is database] for database in DATABASES}
+    missing = [db for db, own in told.items() if len(own) < hosts and all(report.status is None for report in own)]
+    for database in missing:
+        # kubectl ko asks the pod with the leader's label, which a dead node keeps
+        asked = (f"kubectl ko {db} status" if all_up else every_status(db, namespace) for db in missing)
+        todo = f"add what this prints: {'; '.join(asked)}"
+        error = next((one for one in found.answers if one.database is database), None)
+        if error is not None or found.errors:
+            todo = f"ask the others too: {every_status(database, namespace)}"
+        if error is not None:
+            raise error.source.refused(f"the {database} server answered: {error.error}", todo=todo)
+        for source, words in found.errors:
+            raise source.refused(f"the server answered: {words}", todo=todo)
+        if found.others:
+            raise found.others[0].refused()
+        raise BadInput(f"no status of {database}", why="both databases must be in order", todo=todo)
+
+
+def _complete(reports: Sequence[Report], listed: Sequence[PodRow], nodes: Sequence[Node], namespace: str) -> None:
+    """Raises :class:`BadInput` if a server answers whose pod is not listed: a plan would count too few replicas."""
+    central = [row.pod for row in listed if row.pod.app == CENTRAL]
+    at = {pod.address for pod in central} | {pod.node for pod in central}
+    at |= {node.address for node in nodes if node.name in at}
+    for report in reports:
+        status = report.status
+        if status is None or report.node in at or host_of(status.address) in at:
+            continue
+        for pod in central:
+            if not pod.active and pod.node and not pod.address:
+                seen = f"{pod.name} on {pod.node} is {pod.reason}, and the member {host_of(status.address)} has no pod"
+                why = f"no text tells the address of {pod.node}"
+                raise BadInput(seen, why=why, todo=f"add what this prints: {NODES}")
+        answers = "its leader hears from it" if not status.is_leader else "others follow it"
+        raise BadInput(
+            f"no line of an ovn-central pod has {host_of(status.address)}, but there is a {report.database} server: "
+            + (answers if report.derived else "its status was pasted"),
+            why="a line was lost, or the texts are of different times",
+            todo=f"paste all of what this prints now: {pods_command(namespace)}",
+        )
+
+
+def _usual_order(reports: Sequence[Report], listed: Sequence[PodRow], hosts: Sequence[Node]) -> tuple[str, ...]:
+    """NODE_IPS where no text tells it: the nodes that run ovn-central, then members without a pod, whose nodes are most
+    likely gone. A server without a leader may know members of long ago, and counts only if no server has a leader.
+
+    A pod that does not run on a node that is no member, while a member has no pod, is most likely on a node with a new
+    address, which NODE_IPS lacks."""
+    statuses = [report.status for report in reports if report.status is not None]
+    statuses = [status for status in statuses if status.has_leader] or statuses
+    told = dict.fromkeys(host_of(entry.address) for status in statuses for entry in status.servers)
+    known = {node.address for node in hosts}
+    lost = [address for address in told if address not in known]
+    ready = {row.pod.node for row in listed if row.pod.ready}
+    moved = {node.address for node in hosts if lost and node.address not in told and node.name not in ready}
+    return (*(node.address for node in hosts if node.address not in moved), *lost)
+
+
+# -- the rest --------------------------------------------------------------------------------------------------------
+
+
+def _unread(
+    view: ClusterView,
+    found: Gathered,
+    told: Installation,
+    without: Sequence[NodeRow],
+    earlier: Sequence[Between],
+) -> Iterator[Unread]:
+    """The lines that were not used, and those that are ``earlier`` than the last look. ``without`` are nodes that have
+    no address."""
+    for other in found.others:
+        yield Unread(other.source.name, other.source.line, other.name, "left out, as ovn-central has no such database")
+    for name, error in found.strangers:
+        yield Unread(name, 1, error.seen.partition(": ")[2], "nothing there tells of the cluster")
+    failing = {pod.name for pod in view.pods_of(CENTRAL) if not pod.ready}
+    for log in found.logs:
+        if log.id != "LEADER" and log.pod not in failing:  # elections are soon over, and findings have the rest
+            cause = f"from a log, which may be old: {log.meaning} (ovnswap explain {log.id})"
+            yield Unread(log.source.name, log.source.line, log.text, cause)
+    if without:
+        names = ", ".join(row.node.name for row in without[:3]) + ", ..." * (len(without) > 3)
+        yield Unread(without[0].source.name, without[0].source.line, names, f"no INTERNAL-IP, as {NODES} has")
+    for last in earlier[-1:]:
+        more = f" (and {len(earlier) - 1} more such lines)" * (len(earlier) > 1)
+        yield Unread(last.source.name, last.source.line, last.line, f"done, or over, before the last look{more}")
+    if told.complaint:
+        item = central(found, view.namespace)
+        source = item.source if item is not None else Source("", 0)
+        yield Unread(source.name, source.line, CENTRAL, told.complaint)
+
+
+def _assumed(view: ClusterView, found: Gathered) -> Iterator[str]:
+    """What a plan assumes though no text shows it, in few lines. Labels, directories and releases are not among them:
+    where these are unknown, a plan's commands look them up, or are right for all."""
+    listed = join_list(view.node_ips)
+    if not listed:
+        pass  # only of a server that is joining anything is known
+    elif not view.knows(Fact.NODE_IPS):
+        who = "pods" if view.pods else "servers"
+        also = "" if view.knows(Fact.CLIENTS) else ", and OVN_DB_IPS everywhere"
+        yield f"NODE_IPS is {listed}{also}: in the order of the {who}"
+    elif not view.knows(Fact.CLIENTS):
+        yield f"OVN_DB_IPS is {listed} everywhere, as NODE_IPS is: no text tells it"
+    quiet = [f"{one.database} {one.status.nickname}" for one in view.reports if one.derived and one.status is not None]
+    if quiet:
+        yield f"not asked, but others hear from them: {', '.join(quiet)}"
+    central = [pod for pod in view.pods_of(CENTRAL) if pod.active]
+    if len({pod.template for pod in central}) > 1 and Fact.NODE_IPS in view.unknown:
+        yield f"a rollout of deployment/{CENTRAL} is under way, and all its pods have the same NODE_IPS"
+    if any(answer.status is not None and answer.status.disconnections is None for answer in found.answers):
+        yield "OVS is older than 2.15, which does not tell when a server was heard last: a connection has to do"

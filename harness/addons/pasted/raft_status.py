@@ -1,0 +1,321 @@
+"""Finds every ``cluster/status`` in a terminal's log, and the errors that servers printed instead of one."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+from dataclasses import dataclass, replace
+from typing import NamedTuple
+
+from harness.addons.pasted.command_effects import databases
+from harness.addons.pasted.line_prefixes import undecorated
+from harness.addons.pasted.transcript import Asked, Section, Source, asked
+from harness.cluster import DATABASES, Database, MemberStatus
+from harness.cluster.raft_status import ErrorKind, StatusError, begins_line, classify_error, is_whole_line, parse
+from harness.errors import BadInput
+
+WHOLE = "paste the whole status, from its first line to its last"
+_NAME = re.compile(r"Name: [A-Za-z0-9_]+")
+_NICKNAME = re.compile(r"[0-9a-f]{4}|[A-Za-z0-9_.-]{1,64}")
+_SERVER_ID = re.compile(r"Server ID: ([0-9a-f]{4}) \(")
+_PARTS = ("next_index=", "match_index=", "last msg", " ms ago", "(self)", " at tcp:", " at ssl:", " at unix:")
+_HEADLESS = ("Cluster ID:", "Server ID:", "Servers:", "Election timer:")
+_STORAGE = re.compile(r"status: (\S.*)")
+_NAMED_STORAGE = re.compile(r"(?:pod/)?(?P<name>[A-Za-z0-9][\w.-]*) (?P<database>nb|sb) status: (?P<words>\S.*)")
+"""The storage status as commands of ovnswap print it (harness.procedures.steps.command_lines.storage_line), with the
+name of the pod."""
+_CHECKED_POD = re.compile(r"get dbstatus in pod (\S+)")
+_CHECKED = re.compile(r"(?P<database>nb|sb) db status status: (?P<words>\S.*)")
+"""``kubectl ko nb dbstatus``: a pod's name, and both of its databases below (dist/images/kubectl-ko)."""
+_HEADING = re.compile(r"pod/(?P<name>[A-Za-z0-9][\w.-]*) (?P<database>nb|sb)")
+"""Heading above each answer when every server was asked (harness.procedures.steps.command_lines.every_status)."""
+FURTHEST = 6
+"""Most rows of a terminal that one line of a status may fill."""
+NARROWEST = 54
+"""Length of the line ``Server ID:``, which every status has: a terminal that wrapped it was narrower."""
+
+
+class Line(NamedTuple):
+    """``is_widest``: no line around it is longer, so a terminal may have wrapped it there, and a blank at its end may
+    be lost."""
+
+    number: int
+    text: str
+    is_widest: bool
+
+
+@dataclass(frozen=True, slots=True)
+class Answer:
+    """One server's answer. ``status`` is None if the answer was ``error``; ``pod`` and ``host``: where it was asked, ""
+    if the command does not say."""
+
+    source: Source
+    database: Database
+    status: MemberStatus | None
+    error: str = ""
+    pod: str = ""
+    host: str = ""
+    last: int = 0
+    """The number of its last line."""
+
+
+@dataclass(frozen=True, slots=True)
+class StorageWords:
+    """One server's answer to ``ovsdb-server/get-db-storage-status``. ``of_anybody``: the server is unknown."""
+
+    source: Source
+    database: Database
+    words: str
+    pod: str
+    host: str
+    of_anybody: bool = False
+
+    @property
+    def last(self) -> int:
+        return self.source.line
+
+    @property
+    def is_bad(self) -> bool:
+        return self.words != "ok"
+
+
+@dataclass(frozen=True, slots=True)
+class OtherDatabase:
+    """The status of a clustered database that ovn-central does not have, such as those of OVN-IC."""
+
+    source: Source
+    name: str
+    last: int
+
+    def refused(self) -> BadInput:
+        """An error for texts that have it in the place of nb or sb."""
+        todo = "add what this prints: kubectl ko nb status"
+        return self.source.refused(f"{self.name} is not a database of ovn-central", todo=todo)
+
+
+def answers(section: Section) -> Iterator[Answer | StorageWords | OtherDatabase]:
+    """Every answer of nb's and sb's servers in ``section``, and those of other databases.
+
+    Raises :class:`harness.errors.BadInput` for a status that is damaged or cut off.
+    """
+    named = [*_named_storage(section)]
+    yield from named
+    if "pod/" in section.text:
+        yield from _named_errors(section)
+    if "Cluster ID:" not in section.text and "Servers:" not in section.text:
+        if not named:
+            yield from _without_status(section)
+        return
+    told = asked(section)
+    raw = section.lines()
+    widest = max(len(line) for _, line in raw)
+    if widest < NARROWEST:
+        todo = "make the terminal wider, and paste it again"
+        raise section.source().refused("the status was wrapped on a terminal that is too narrow", todo=todo)
+    lines = [Line(number, undecorated(line, _is_known), len(line) >= widest - 1) for number, line in raw]
+    position = 0
+    while position < len(lines):
+        number, line, _ = lines[position]
+        after = next((one.text for one in lines[position + 1 : position + 4] if one.text), "")
+        if _NAME.fullmatch(line) and (after.startswith("Cluster ID:") or "OVN_" in line):  # other objects have names
+            end = _end(lines, position)
+            first, block = _block(lines, position, end)
+            yield _answer(section.source(first), block, told, lines[end - 1].number)
+            position = end
+            continue
+        if line.startswith(_HEADLESS):
+            why = f"{line!r} belongs to a status whose beginning is missing"
+            raise section.source(number).refused(why, todo=WHOLE)
+        position += 1
+
+
+def _is_known(line: str) -> bool:
+    return is_whole_line(line) or line.startswith(_HEADLESS)
+
+
+def _end(lines: list[Line], position: int) -> int:
+    """Position after the last line of the status whose ``Name:`` is at ``position``."""
+    servers = False
+    for at in range(position + 1, len(lines)):
+        line = lines[at].text
+        if _NAME.fullmatch(line) is not None:
+            above = next((n for n in range(at - 1, position, -1) if lines[n].text), at)
+            return above if _NICKNAME.fullmatch(lines[above].text) else at
+        if line.startswith("status:"):
+            return at + 1
+        if servers and line and not any(part in line for part in _PARTS):  # it describes no server
+            before = lines[at - 1]
+            if begins_line(line) or not (before.is_widest and is_whole_line(before.text + line)):  # nor is it wrapped
+                return at
+        servers = servers or line == "Servers:"
+    return len(lines)
+
+
+def _block(lines: list[Line], name: int, end: int) -> tuple[int, list[Line]]:
+    """(number of the first line, all lines) of a status, from the nickname on. A lost nickname is replaced by the
+    beginning of the server's id, which it is except for ``unix:`` addresses."""
+    block = [line for line in lines[name:end] if line.text]
+    above = next((lines[n] for n in range(name - 1, -1, -1) if lines[n].text), Line(0, "", False))
+    own = next((found[1] for line in block if (found := _SERVER_ID.match(line.text)) is not None), "")
+    first = above if _NICKNAME.fullmatch(above.text) is not None else block[0]
+    if own and not any(line.text.startswith("Address: unix:") for line in block):
+        return first.number, [Line(first.number, own, False), *block]
+    return first.number, [above, *block] if first is above else block
+
+
+def _answer(source: Source, block: list[Line], told: Asked, last: int) -> Answer | OtherDatabase:
+    lines = _unwrapped(block)
+    text = "\n".join(line for _, line in lines) + "\n"
+    try:
+        status = parse(text)
+    except StatusError as error:
+        number = lines[max(error.line_number, 1) - 1][0]
+        seen = error.reason + (f", found {error.line[:80]!r}" if error.line else "")
+        raise replace(source, line=number).refused(seen, todo=WHOLE) from None
+    status = replace(status, servers=tuple(dict.fromkeys(status.servers)))
+    if lost := what_is_lost(status):
+        why = "a part of it was not copied: Servers: and Connections: have all servers of the cluster"
+        raise source.refused(f"the status is cut off: {lost}", why=why, todo=WHOLE)
+    database = next((db for db in DATABASES if db.schema == status.database), None)
+    if database is None:
+        return OtherDatabase(source, status.database, last)
+    return Answer(source, database, status, pod=told.pod, host=told.host, last=last)
+
+
+def _unwrapped(block: list[Line]) -> list[tuple[int, str]]:
+    """The lines before a terminal wrapped them: a row that can't begin a line is joined to the one above. Rows that do
+    not fit together are kept, and make the status an error."""
+    found: list[tuple[int, list[str]]] = []
+    for position, (number, line, _) in enumerate(block):
+        if position > 1 and block[position - 1].is_widest and not begins_line(line):
+            found[-1][1].append(line)
+        else:
+            found.append((number, [line]))
+    return [(number, _joined(rows)) for number, rows in found]
+
+
+def _joined(rows: list[str]) -> str:
+    """The rows joined to one line; a blank that was lost at a row's end is put back."""
+    line = rows[0]
+    for taken, row in enumerate(rows[1 : FURTHEST + 1], 2):
+        made = (line + row, f"{line} {row}")
+        line = next((one for one in made if is_whole_line(one)), made[0] if taken < len(rows) else line)
+    return line
+
+
+# -- without a status ------------------------------------------------------------------------------------------------
+
+
+def _without_status(section: Section) -> Iterator[Answer | StorageWords]:
+    told = asked(section)
+    storage = any("storage-status" in word or word == "dbstatus" for word in told.words)
+    if told.database is None and "status: ovsdb error" not in section.text:
+        return
+    lines = [(section.source(number), line.strip()) for number, line in section.lines()]
+    words = [(source, found[1]) for source, line in lines if (found := _STORAGE.fullmatch(line)) is not None]
+    if storage and told.database is not None and words:
+        source, worst = min(words, key=lambda one: one[1] == "ok")
+        yield StorageWords(source, told.database, worst, told.pod, told.host, of_anybody=len(words) > 1)
+        return
+    for source, said in words:
+        if said.startswith("ovsdb error"):  # in a loop, or without its command
+            names = databases(section.command)
+            yield from (
+                StorageWords(source, db, said, "", "", of_anybody=True) for db in DATABASES if db.value in names
+            )
+    if told.database is not None and (storage or "status" in told.words or "cluster/status" in told.words):
+        for source, line in lines:
+            if (error := classify_error(line)) is not None and error.kind is not ErrorKind.OTHER:
+                yield Answer(source, told.database, None, line, told.pod, told.host)
+                return
+
+
+def _named_storage(section: Section) -> Iterator[StorageWords]:
+    forms = (_NAMED_STORAGE, _CHECKED_POD, _CHECKED)
+    pod = ""
+    asked = "b status: " in section.text or "get dbstatus in pod" in section.text
+    for number, raw in section.lines() if asked else ():
+        line = undecorated(raw, lambda words: any(form.fullmatch(words) for form in forms)) if "status" in raw else ""
+        if (heading := _CHECKED_POD.fullmatch(line)) is not None:
+            pod = heading[1]
+        elif (found := _NAMED_STORAGE.fullmatch(line) or _CHECKED.fullmatch(line)) is not None:
+            name = found["name"] if found.re is _NAMED_STORAGE else pod
+            yield StorageWords(
+                section.source(number), Database(found["database"]), found["words"], name, name, not name
+            )
+
+
+def _named_errors(section: Section) -> Iterator[Answer]:
+    heading = None
+    for number, raw in section.lines():
+        line = undecorated(raw, lambda words: _HEADING.fullmatch(words) is not None)
+        if (found := _HEADING.fullmatch(line)) is not None:
+            heading = found
+        elif heading is not None and line:
+            if (error := classify_error(line)) is not None and error.kind is not ErrorKind.OTHER:
+                source = section.source(number)
+                yield Answer(source, Database(heading["database"]), None, line, heading["name"])
+            heading = None
+
+
+# -- whether a status was copied completely ----------------------------------------------------------------------------
+
+STATES = (
+    *("cluster member", "joining cluster", "leaving cluster", "left cluster", "failed"),
+    "disconnected from the cluster (election timeout)",
+)
+_SHORT_NAME = re.compile(r"[0-9a-f]{4}|self|unknown")
+
+
+def what_is_lost(status: MemberStatus) -> str:
+    """What the text of ``status`` lacks; "" if nothing. Its parts refer to each other, so a lost or cut line is
+    noticed.
+
+    The rules are those by which ovsdb-server prints it (ovsdb/raft.c, functions in brackets).
+    """
+    return next(_losses(status), "")
+
+
+def _losses(status: MemberStatus) -> Iterator[str]:
+    if cut := next((state for state in STATES if state.startswith(status.status) and state != status.status), ""):
+        yield f"Status: {status.status!r} is the beginning of {cut!r}"
+    if not status.address.startswith("unix:"):
+        for name, value in (("Leader", status.leader), ("Vote", status.vote)):
+            if _SHORT_NAME.fullmatch(value) is None:
+                yield f"{name}: {value!r} is no server's short name"
+    if status.is_leader and status.leader != "self":
+        yield f"Role: is leader, and Leader: {status.leader}"
+    if missing := _unlisted(status):
+        yield f"Servers: lacks {', '.join(missing)}"
+    # Configured servers without a connection, not even a broken one: a server has one to each address
+    # (raft_open_conn()). Servers through which it has joined may still be called 0000.
+    out = [item.nickname for item in status.connections if item.outgoing]
+    reached = {status.address, *(entry.address for entry in status.servers if entry.nickname in out)}
+    addresses = {entry.nickname: entry.address for entry in status.servers if entry.address not in reached}
+    if len(set(addresses.values())) > out.count("0000"):
+        yield f"Connections: lacks {', '.join(addresses)}"
+    if own := next((entry for entry in status.servers if entry.is_self and entry.address != status.address), None):
+        yield f"Address: is {status.address}, and {own.address} below Servers:"
+    # A leader that knows a server's log position also knows the time of its message (raft_handle_append_reply()).
+    unheard = [
+        one.nickname for one in status.servers if not one.is_self and one.match_index and one.last_msg_ms is None
+    ]
+    if status.is_leader and status.disconnections is not None and unheard:
+        yield f"the line of {', '.join(unheard)} ends too early"
+    if status.storage == "o":
+        yield "status: is 'o'"
+
+
+def _unlisted(status: MemberStatus) -> tuple[str, ...]:
+    """Servers that are under ``Connections:`` but not under ``Servers:``, though they are configured; "self" if a
+    leader lacks itself.
+
+    A server only connects to configured ones, except while one joins or is removed; but any server may connect to it
+    (raft_conn_should_stay_open()).
+    """
+    known = {entry.nickname for entry in status.servers}
+    known |= {server.nickname for server in (*status.adding, *status.removing)}
+    if not any(entry.is_self for entry in status.servers):
+        return ("self",) if status.is_leader else ()
+    named = (item.nickname for item in status.connections if item.outgoing and item.nickname != "0000")
+    return tuple(dict.fromkeys(name for name in named if name not in known))

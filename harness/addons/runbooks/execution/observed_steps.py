@@ -1,0 +1,70 @@
+"""What a program has done to the cluster, as the steps of a runbook: lint's rules hold for any language then."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+
+from harness.addons.lab.kube.requests import Asked
+from harness.cluster import CENTRAL, DATABASES, ClusterView
+from harness.cluster.addresses import host_of, split_list
+from harness.executors.sim.executor import SimulatedExecutor
+from harness.procedures import steps
+from harness.procedures.steps import Step
+
+_KICK = re.compile(r"cluster/kick\W+(OVN_\w+)\W+([^\s'\"]+)")
+
+
+class Effects:
+    """Compares the cluster before and after each change. ``made``: (number of the change, step)."""
+
+    def __init__(self, cluster: SimulatedExecutor) -> None:
+        self.made: list[tuple[int, Step]] = []
+        self._cluster = cluster
+        self._before: dict[int, tuple[ClusterView, set[tuple[str, str]]]] = {}
+        self.first = cluster.view()
+
+    def _files(self) -> set[tuple[str, str]]:
+        names = {node.name: self._cluster.files(node.name).names or () for node in self.first.nodes}
+        return {(node, database.file) for node in names for database in DATABASES if database.file in names[node]}
+
+    def before(self, asked: Asked) -> None:
+        self._before[asked.number] = self._cluster.view(), self._files()
+
+    def after(self, asked: Asked) -> None:
+        view, files = self._before.pop(asked.number)
+        waited = [steps.AwaitNotReady(pod.node or "") for pod in view.pods_of(CENTRAL) if not pod.ready]
+        gone = [steps.RemoveFile(node, view.directory, file) for node, file in sorted(files - self._files())]
+        found = (*waited, *kicks(asked, view), *_changed(view, self._cluster.view()), *gone)
+        self.made += [(asked.number, step) for step in found]
+
+
+def kicks(asked: Asked, view: ClusterView) -> Iterator[steps.Kick]:
+    """The servers of ``view`` that a command kicks."""
+    for schema, named in _KICK.findall(asked.what):
+        for database in (one for one in DATABASES if one.schema == schema):
+            servers = (one for _, status in view.statuses(database) for one in status.servers)
+            if kicked := next((one for one in servers if named in (one.address,) or named[:4] == one.sid4), None):
+                yield steps.Kick(database, host_of(kicked.address))
+
+
+def _changed(before: ClusterView, after: ClusterView) -> Iterator[Step]:
+    key, value = before.label
+    labelled = {node.name for node in after.labelled()}
+    for node in before.nodes:
+        if node in before.labelled() and node.name not in labelled:
+            yield steps.Unlabel(node.name, key)
+        elif node not in before.labelled() and node.name in labelled:
+            yield steps.Label(node.name, key, value)
+        if after.node(node.name) is None:
+            yield steps.DeleteNode(node.name, node.address)
+    for old in before.workloads:
+        new = after.workload(old.name) or old
+        if old.name == CENTRAL and new.paused != old.paused:
+            yield (steps.PauseRollout if new.paused else steps.ResumeRollout)(CENTRAL)
+        if old.name == CENTRAL and new.replicas != old.replicas:
+            yield steps.Scale(CENTRAL, new.replicas)
+        for name in ("NODE_IPS", "OVN_DB_IPS"):
+            if new.env.get(name) != old.env.get(name):
+                addresses = split_list(new.env.get(name, ""))
+                yield steps.SetEnv(old.kind, old.name, name, addresses, restarts_members=old.name == CENTRAL)

@@ -1,0 +1,516 @@
+"""One run of a script as it is, on a fresh lab, with what goes wrong meanwhile: played, or else in a sandbox."""
+
+from __future__ import annotations
+
+import hashlib
+import math
+import re
+import shutil
+import time
+from collections.abc import Callable, Container, Iterator, Mapping, Sequence
+from contextlib import closing, contextmanager, suppress
+from dataclasses import dataclass, field, replace
+from functools import partial
+from itertools import pairwise
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from harness import executors
+from harness.addons.gate.result import LONGEST_STALL, Refused
+from harness.addons.lab.change_log import Changes
+from harness.addons.lab.clock import Over, PlayedTimes, Times
+from harness.addons.lab.kube.requests import Asked
+from harness.addons.lab.nodes.containers import Called
+from harness.addons.lab.practice import Judged, Practice, is_disorder, prepare
+from harness.addons.lab.sandbox import bubblewrap as sandbox
+from harness.addons.lab.sandbox.clock import DrivenTimes
+from harness.addons.lab.sandbox.unsupported import judged as judged_refusal
+from harness.addons.lab.shell.interpreter import Endless, TooLong, Unknown
+from harness.addons.lab.state_dirs import KUBECONFIG
+from harness.addons.runbooks.command_table import places
+from harness.addons.runbooks.execution.observed_steps import Effects, kicks
+from harness.addons.runbooks.execution.program import Program
+from harness.addons.runbooks.execution.program import home_of as home_of  # noqa: PLC0414
+from harness.addons.runbooks.formats.source_file import moved as at_home
+from harness.addons.runbooks.player import LARGEST, READS, Player
+from harness.cluster import DATABASES, ClusterView, Database
+from harness.cluster.faults import ENDS, PROPERTIES, Fault, FaultKind, FaultPlan, TimedFault
+from harness.cluster.recording import Kind, Margin, Recording
+from harness.cluster.spec import ClusterSpec
+from harness.errors import BadInput, WaitTimeout
+from harness.executors.ovsdb import run_directories
+from harness.executors.sim.executor import SimulatedExecutor
+from harness.procedures.steps import Step
+from harness.rehearsal.case import Case, PlannedFault, Position
+from harness.rehearsal.faults.catalogue import named, other_end
+from harness.rehearsal.lab_setup import go_wrong, move
+from harness.rehearsal.single_run import RunSummary
+from harness.rehearsal.verdict import Verdict
+from harness.tape import Tape
+from harness.util import extras
+from harness.util.bounded_read import read_tail
+
+if TYPE_CHECKING:
+    from harness.addons.lab.server.app import ApiServer
+
+AGE = 300.0
+"""Cluster seconds that the cluster has run when the script begins: each hour would cost a third of a second."""
+LONGEST = 3600.0
+"""Cluster seconds after which a script is ended."""
+ENDED_AFTER = 900.0
+"""Seconds of ours after which it is ended: only one that never waits comes so far, or a machine that is very busy."""
+MOMENT = 2.0
+"""Cluster seconds after a change at which a fault comes "during" it."""
+NOTICED = 60.0
+"""Cluster seconds after which Kubernetes knows what a fault has done: a node is given up after 40."""
+INSTALL = {
+    "ansible-playbook": "python3 -m venv ansible && ansible/bin/pip install ansible kubernetes; "
+    "PATH=$PATH:$PWD/ansible/bin",
+    "make": "apt-get install make",
+}
+SHORT = 300.0
+"""Cluster seconds after which a run is ended that is only made to see what its first changes are."""
+TAKES = 1.0
+"""Cluster seconds that a server needs at least to end."""
+GROUPS = ("masters", "master", "control_plane", "kube_control_plane", "kube_master", "ovn_central")
+"""The groups of the lab's Ansible inventory that have every member."""
+RECOVERS = 300.0
+"""Cluster seconds in which pods may become Ready again when a fault is over."""
+PLAYED, SANDBOX = "played", "run in a sandbox"
+"""The two ways in which a script is run."""
+
+
+@dataclass(frozen=True, slots=True)
+class Ran:
+    """``code``: the script's exit code, None if it was ended. ``changes`` are what it changed, in order."""
+
+    code: int | None
+    output: str
+    changes: tuple[Asked, ...]
+    """With the line of the script from which each was asked for first, if that is known."""
+    judged: Judged
+    hurt: bool
+    stopped: bool
+    """Whether it was ended because nobody waits for it any more: then nothing is wrong with it."""
+    first: ClusterView
+    """The cluster as it began."""
+    leaderless: tuple[str, ...] = ()
+    """The databases that had no leader when it began, or that it builds anew."""
+    refused: tuple[Refused, ...] = ()
+    """What the lab could not do for it."""
+    misled: float = math.inf
+    """When it first went on by an answer that no cluster gives: only what was wrong before counts."""
+    calls: tuple[Asked, ...] = ()
+    """Each kubectl and ssh that it called, once; ``last`` is the last of them."""
+    last: Asked | None = None
+    made: tuple[tuple[int, Step], ...] = ()
+    """What the changes of a run without a fault did, each with the change's number."""
+    way: str = PLAYED
+    """How it was run; for the sandbox, also why."""
+    warned: bool = False
+    """Whether all faults were there before it began, so that it could have seen them."""
+    told: tuple[tuple[float, str], ...] = ()
+    """What containers did by themselves, such as a leader checker that deletes a database."""
+
+    @property
+    def faults(self) -> tuple[str, ...]:
+        """What is wrong with it, the worst first; () if nothing is."""
+        if self.stopped:
+            return ()
+        end = self.judged.end
+        found = [*end.lost]
+        if not self.hurt or self.warned:
+            lowest = self.judged.lowest.items()
+            found += [
+                f"{name} loses its majority" for name, value in lowest if value < 0 and name not in self.leaderless
+            ]
+        if self.misled < math.inf:
+            margins = self.judged.recording.margins.values()
+            before = any(one.servers in NO_MAJORITY and one.at <= self.misled for of in margins for one in of)
+            return tuple(found) if before else ()
+        awaited = list[str]()
+        if self.hurt and self.code:  # it has stopped within a recovery or between two kicks, where its author can go on
+            awaited += [f"{database} has no leader" for database in self.leaderless]
+            awaited += [f" {kick.address} does not answer" for one in self.changes for kick in kicks(one, self.first)]
+        # P6 asks that the old server at an address is kicked first: a cluster that is built anew never had it.
+        broken = [one for one in end.violations if not (self.leaderless and one.startswith("P6: "))]
+        left = [*broken, *(one for one in end.problems if not one.endswith(tuple(awaited)))]
+        endless = self.code is None and bool(found or left or not self.hurt)  # waiting for a lost node does no harm
+        unfinished = not self.hurt and all(one.startswith("P9: ") for one in left)  # its later steps would end that
+        ends = ["the script does not end"] * endless
+        found += [*ends, *left] if unfinished else [*left, *ends]
+        if self.code and not self.hurt and not self.refused:
+            found.append(f"the script ends with exit code {self.code}, though nothing went wrong")
+        return tuple(found)
+
+    @property
+    def harm(self) -> bool:
+        """Whether something is wrong with the cluster."""
+        return any(not one.startswith("the script ") for one in self.faults)
+
+    @property
+    def stall(self) -> tuple[float, str] | None:
+        """When writes stop for too long in a run that is in order without a fault, and for how long, in words."""
+        databases = () if self.hurt or self.leaderless or self.faults else DATABASES
+        stalls = [(b - a, a, db) for db in databases for a, b in self.judged.history.stalls(db, LONGEST_STALL)]
+        seconds, at, database = max(stalls, default=(0.0, 0.0, None))
+        return (at, f"{database}: writes stop for {seconds:.0f} s") if database else None
+
+    @property
+    def story(self) -> tuple[tuple[float, str], ...]:
+        """What it changed and what the cluster did, each with its time."""
+        words = {said(one): one.at for one in reversed(self.changes)}  # one command may delete several pods
+        told = [*((at, text) for text, at in words.items()), *self.told]
+        told += [(mark.at, mark.words) for mark in self.judged.recording.marks if mark.kind is Kind.FAULT]
+        for database, margins in self.judged.recording.margins.items():
+            for before, one in pairwise(margins):
+                lost = one.servers in NO_MAJORITY
+                if lost != (before.servers in NO_MAJORITY):
+                    told.append((one.at, f"{database}: {'no majority' if lost else 'a majority again'}"))
+        told += [self.stall] if self.stall else []
+        return tuple(sorted(told))
+
+    @property
+    def lost_majority(self) -> bool:
+        return any(one.endswith("loses its majority") for one in self.faults)
+
+    @property
+    def waits(self) -> int:
+        """The line that it waited at when it was ended; 0 if it ended by itself, or nobody knows."""
+        return self.last.line if self.code is None and self.last is not None else 0
+
+    @property
+    def blamed(self) -> Asked | None:
+        """The last change before the first thing that is wrong; where only the script fails, its last command."""
+        bad = [at for at, words in self.story if words.endswith(": no majority") and not self.leaderless]
+        bad += [float(when[1]) for fault in self.faults if (when := re.match(r"\w+: (\d+) s: ", fault))]
+        bad += [self.stall[0] + 2 * TAKES] if self.stall else []  # the next write waits
+        if self.code != 0 and not bad and self.last is not None and self.last.line:
+            return self.last
+        before = [one for one in self.changes if one.at <= min(bad, default=math.inf) - TAKES]
+        return next((one for one in reversed(before or self.changes) if one.line), None)
+
+    @property
+    def line(self) -> int:
+        """Of :attr:`blamed`; 0 if nothing tells."""
+        return self.blamed.line if self.blamed is not None else 0
+
+    def summary(self, case: Case) -> RunSummary:
+        """The run in the form that a rehearsal of a procedure has."""
+        history, recording = self.judged.history, self.judged.recording
+        lowest = min(self.judged.lowest.values(), default=0)
+        end = self.judged.end
+        unsafe = end.lost or not all(map(is_disorder, end.violations)) or self.lost_majority
+        verdict = Verdict.REFUSED if self.code and (self.hurt or self.faults) else Verdict.DONE
+        if self.harm or (self.code is None and self.faults):
+            verdict = Verdict.UNSAFE if unsafe else Verdict.STUCK
+        stalls = (history.longest_stall(Database.NB), history.longest_stall(Database.SB))
+        return RunSummary(
+            case=case,
+            verdict=verdict,
+            reasons=self.faults,
+            ends=(str(self.code),),
+            stalls=stalls,
+            recovers=bool(self.leaderless),
+            at_zero=_lasted(recording, (0,)),
+            without=_lasted(recording, NO_MAJORITY),
+            lowest=lowest,
+            story=self.story,
+            digest=hashlib.sha256(repr((case, self.story)).encode()).hexdigest()[:16],
+            cpu=0.0,
+        )
+
+
+NO_MAJORITY = (None, *range(-9, 0))
+"""Servers that could still fail: None if nobody answers."""
+
+
+def said(asked: Asked) -> str:
+    """A change in words."""
+    where = f"line {asked.line}{asked.file and f' of {asked.file}'}: " if asked.line else ""
+    return where + (asked.typed or f"{asked.what} by {asked.by}")
+
+
+def _lasted(recording: Recording, spare: Container[int | None]) -> float:
+    """Cluster seconds for which a database had so many servers to ``spare``."""
+
+    def of(margins: Sequence[Margin]) -> float:
+        ends = [*(one.at for one in margins[1:]), recording.ended]
+        return sum(end - one.at for one, end in zip(margins, ends, strict=True) if one.servers in spare)
+
+    return max(map(of, recording.margins.values()), default=0.0)
+
+
+def run(
+    path: Path,
+    spec: ClusterSpec,
+    hits: Sequence[PlannedFault] = (),
+    seed: int | None = None,
+    stopped: Callable[[], bool] = lambda: False,
+    *,
+    arguments: Sequence[str] = (),
+    moved: bool = False,
+    data: bytes = b"",
+    last: int = 0,
+    way: str = "",
+    node: str = "",
+    pace: float = READS,
+) -> Ran:
+    """Run the script ``path`` with ``arguments`` until it ends or ``stopped``. The steps of ``hits`` are its changes,
+    from 1, or 0 for a fault that is there before it begins; ``moved``: another member than the first of NODE_IPS leads;
+    ``data``: the part of a page that is typed; ``last``: the change after which it is ended, if it comes so far within
+    :data:`SHORT`. ``node``: the one that its placeholders mean; it is then played as far as it can be. ``pace``:
+    cluster seconds that the reader of a page takes for each answer.
+    It is played, and what the player can't play runs in a sandbox; ``way`` allows only one of the two.
+
+    Raises :class:`BadInput` if neither is possible. In a run with a fault that counts as a command which is refused.
+    """
+    program, why = Program.of(path, spec, arguments, data, node), "it is no shell script"
+    if way == SANDBOX or "\r" in program.texts[""]:
+        why = "that was asked for" if way == SANDBOX else "its lines end with carriage returns"
+    elif lacking := [name for name, one in program.shown.items() if name not in program.texts and one.is_file()]:
+        why = f"{lacking[0]} is too large"
+    elif program.command[0] == "bash":
+        with closing(_cluster(spec, seed, moved=moved)) as cluster:
+            changes, (own, parts) = Changes(cluster, times := PlayedTimes(cluster)), program.played()
+            beside = {name: at_home(text, own.shown) for name, text in own.texts.items() if name}
+            player = Player(changes, path.name, own.page or own.texts[""], beside, own.here, page=bool(own.page))
+            player.pace, player.lenient = pace, bool(node)
+            books, watched, code, why = Practice(cluster, times), _Watched(changes, hits, last, stopped), None, ""
+            if program.anew:
+                books.stop_writes()
+            times.until, times.stopped = watched.longest, watched.is_over
+            try:
+                code = player.play(parts, arguments)
+            except TooLong as long:
+                raise BadInput(f"{path}:{player.line}: {long} can't be played", todo="keep it in a file") from None
+            except (Over, Endless):
+                pass
+            except Unknown as unknown:
+                why = f"line {player.line}: {unknown}"
+                player.containers.note(str(unknown))
+            if not why or ((hits or seed or node) and (way == PLAYED or unavailable())):
+                output = player.printed.decode(errors="replace")
+                ran = watched.result(own, books, 127 if why else code, output, player.containers.unknown)
+                return (
+                    replace(ran, way=f"{PLAYED}, also behind line {player.passed}, where it stops here")
+                    if player.passed
+                    else ran
+                )
+    if way == PLAYED:
+        raise BadInput(f"{path} can't be played ({why})", todo=f"ovnswap gate {path} runs it in a sandbox")
+    if lacks := unavailable():
+        raise BadInput(f"{path} can't be played ({why}), and there is no sandbox here", why=lacks, todo=sandbox.INSTALL)
+    if shutil.which(name := program.command[0]) is None:
+        raise BadInput(f"{path} needs {name}, which is not here", todo=INSTALL.get(name, "install it"))
+    with stage(spec, seed, moved=moved) as lab:
+        if program.anew:
+            lab.server.do(lab.books.stop_writes)
+        watched = _Watched(lab.server, hits, last, stopped, lab)
+        code = _follow(lab, program, watched.is_over)
+        ran = lab.server.do(partial(watched.result, program, lab.books, code, lab.printed(), lab.server.unknown))
+        return replace(ran, way=f"{SANDBOX} ({why})")
+
+
+def unavailable() -> str:
+    """Why nothing can be run in a sandbox here; "" if it can."""
+    try:
+        from harness.addons.lab.server import app as server  # noqa: F401
+    except ImportError as error:
+        return f"{error.name} is not installed: {extras.install('lab')}"
+    return sandbox.unavailable() or ("" if shutil.which("kubectl") else "kubectl is not installed")
+
+
+class _Watched:
+    """Lets the faults come at their changes, and ends the program after the change ``last``. Without faults, it notes
+    what each change does. ``lab``: of a program in a sandbox."""
+
+    def __init__(
+        self,
+        changes: Changes,
+        hits: Sequence[PlannedFault],
+        last: int,
+        stopped: Callable[[], bool],
+        lab: Stage | None = None,
+    ) -> None:
+        assert isinstance(changes.cluster, SimulatedExecutor), "it is of the backend sim"
+        self._cluster, self._changes, self._hits, self._stopped = changes.cluster, changes, hits, stopped
+        for hit in (one for one in hits if not one.step and lab is None):
+            inject(self._cluster, hit, 0.0)
+            changes.times.skip(NOTICED * (hit is hits[-1]))
+        self._effects, self.longest = Effects(self._cluster), SHORT + self._cluster.now() if last else LONGEST
+
+        def come(position: Position, asked: Asked) -> None:
+            for hit in hits:
+                if (hit.step, hit.position) == (asked.number, position):
+                    inject(self._cluster, hit, 0.0)
+                elif (hit.step, hit.position, position) == (asked.number, Position.DURING, Position.AFTER):
+                    inject(self._cluster, hit, MOMENT)
+                if lab is not None and hit.step == asked.number:
+                    (lab.folder / "hurt").write_bytes(b"!")  # for inside/person.sh
+            if not hits:
+                (self._effects.before if position is Position.BEFORE else self._effects.after)(asked)
+            if (asked.number, position) == (last, Position.AFTER):
+                self.longest = -math.inf
+                for box in lab.boxes if lab else ():
+                    box.kill()
+
+        changes.before_change, changes.after_change = partial(come, Position.BEFORE), partial(come, Position.AFTER)
+
+    def is_over(self) -> bool:
+        return self._stopped() or self._cluster.now() > self.longest
+
+    def result(
+        self,
+        program: Program,
+        books: Practice,
+        code: int | None,
+        output: str,
+        noted: Mapping[str, Mapping[Called, float]],
+    ) -> Ran:
+        """Mend what the faults left, and judge. ``noted``: what the lab refused."""
+        asked, hits, first = self._changes, self._hits, self._effects.first
+        mend(self._cluster, asked.times, hits)
+        judged = books.end(finished=not hits or code == 0)
+        changes = tuple(program.for_people(program.placed(one)) for one in asked.asked if one.number)
+        calls = {call: program.for_people(program.placed(Asked(0.0, "", "", 0, *call))) for call in asked.calls}
+        missing = [program.placed(Asked(at, what, "", 0, *by)) for what in noted for by, at in noted[what].items()]
+        refused, misled = [], math.inf
+        for one in missing:
+            found = judged_refusal(one, program.texts[one.file].splitlines(), shell=program.command[0] == "bash")
+            ended = bool(code) and (not hits or one.typed == asked.call[0])  # by it, as with set -e
+            where = program.for_people(one)
+            refused.append(replace(found, decides=found.decides or ended, line=where.line, file=where.file))
+            misled = min(misled, one.at) if refused[-1].decides else misled
+        anew = program.anew or any(places(one.typed.split() or [""]) for one in changes)  # that has to stop them
+        leaderless = tuple(str(database) for database in DATABASES if anew or first.leader(database) is None)
+        return Ran(
+            *(code, output, changes, judged, bool(hits), code is None and self._stopped(), first, leaderless),
+            *(tuple(refused), misled, tuple(calls.values()), calls.get(asked.call), tuple(self._effects.made)),
+            warned=bool(hits) and not any(hit.step for hit in hits),
+            told=self._cluster.told(),
+        )
+
+
+def _cluster(spec: ClusterSpec, seed: int | None, *, moved: bool) -> SimulatedExecutor:
+    cluster = executors.create("sim", spec, tape=Tape(seed=seed))
+    assert isinstance(cluster, SimulatedExecutor), "it is of the backend sim"
+    prepare(cluster, AGE)
+    if moved:
+        move(cluster)
+    go_wrong(cluster, spec)
+    return cluster
+
+
+@dataclass(frozen=True, slots=True)
+class Stage:
+    """A fresh lab in which programs can run in sandboxes. ``folder`` is for this run alone."""
+
+    folder: Path
+    cluster: SimulatedExecutor
+    times: Times
+    server: ApiServer
+    books: Practice
+    boxes: list[sandbox.Sandbox] = field(default_factory=list)
+
+    def begin(self, box: sandbox.Sandbox) -> None:
+        """Let a program run that goes to this lab."""
+        self.server.answer_on(*box.sockets)
+        self.boxes.append(box)
+        if isinstance(self.times, DrivenTimes):
+            self.times.version = lambda: self.server.objects.news
+            self.times.connected = lambda: self.server.connections > 0
+            self.times.watched = lambda: bool(self.server.objects.watched)
+            self.times.rests = lambda: sandbox.rest(self.boxes)
+        box.begin()
+
+    def printed(self) -> str:
+        return read_tail(self.folder / "output", LARGEST)
+
+
+@contextmanager
+def stage(
+    spec: ClusterSpec,
+    seed: int | None,
+    timed: Callable[[SimulatedExecutor], Times] = DrivenTimes,
+    *,
+    moved: bool = False,
+) -> Iterator[Stage]:
+    """``timed`` makes the clock; ``moved``: another member than the first of NODE_IPS leads."""
+    from harness.addons.lab.server.app import ApiServer
+
+    cluster = _cluster(spec, seed, moved=moved)
+    run_directories.sweep()
+    folder = run_directories.make_run_directory()
+    try:
+        (folder / "inventory").write_text(inventory(spec), encoding="utf-8")
+        times = timed(cluster)
+        with closing(cluster), closing(ApiServer(cluster, times=times)) as server:
+            server.write_kubeconfig(folder / KUBECONFIG, port=sandbox.API)
+            (folder / "output").touch()
+            yield Stage(folder, cluster, times, server, server.do(lambda: Practice(cluster, times)))
+    finally:
+        shutil.rmtree(folder, ignore_errors=True)
+
+
+def inventory(spec: ClusterSpec) -> str:
+    """The cluster's nodes for Ansible, the members in groups of the usual names too."""
+    members = "\n".join(spec.node_names()[: spec.members])
+    groups = "\n".join(f"[{name}]\n{members}" for name in GROUPS)
+    return "\n".join(
+        [*spec.node_names(), groups, "[all:vars]", "ansible_python_interpreter={{ ansible_playbook_python }}", ""]
+    )
+
+
+def _follow(lab: Stage, program: Program, over: Callable[[], bool]) -> int | None:
+    """Run the program to its end; None if it has to be ended, or is ``over`` before."""
+    shown = [*program.mounts(lab.folder), "--setenv", "OVNSWAP_LAB_HERE", program.here]
+    shown += ["--setenv", "OVNSWAP_LAB_DIRECTORY", lab.cluster.spec.directory]
+    (hurt := lab.folder / "hurt").touch()
+    shown += ["--ro-bind", str(hurt), "/lab/hurt"]
+    with (lab.folder / "output").open("wb") as output:
+        with sandbox.opened(lab.folder, program.command, shown, output.fileno()) as box:
+            lab.begin(box)
+            until = time.monotonic() + ENDED_AFTER
+            while (code := box.process.poll()) is None and not over() and time.monotonic() < until:
+                time.sleep(0.02)
+        lab.boxes.clear()
+    return code
+
+
+def inject(cluster: SimulatedExecutor, hit: PlannedFault, wait: float) -> None:
+    """Let it come in ``wait`` cluster seconds."""
+    for after, kind in named(hit.trouble).faults:
+        fault = _fault(cluster, hit, kind)
+        if not all(fault.nodes):
+            continue  # nobody is at the other end
+        if wait + after:
+            cluster.arm(FaultPlan((TimedFault(wait + after, fault),)))
+        else:
+            cluster.inject(fault)
+
+
+def _fault(cluster: SimulatedExecutor, hit: PlannedFault, kind: FaultKind) -> Fault:
+    if kind is FaultKind.HEAL:
+        return Fault(kind)
+    nodes = (hit.node, other_end(hit.node, cluster.view())) if kind is FaultKind.BRIDGE else (hit.node,)
+    return Fault(kind, nodes)
+
+
+def mend(cluster: SimulatedExecutor, times: Times, hits: Sequence[PlannedFault]) -> None:
+    """Wait until nothing more comes, end what lasts, and let machines and pods that restart come back."""
+    for hit in hits:
+        times.skip(MOMENT + named(hit.trouble).lasts)
+        lasting = [PROPERTIES[kind].ended_by for _, kind in named(hit.trouble).faults]
+        for end in ENDS:
+            if end in lasting:
+                cluster.inject(_fault(cluster, hit, end))
+    if hits:
+        times.skip(NOTICED)
+
+    def back() -> bool:
+        there = [pod for pod in cluster.view().pods if hits or pod.node is not None]
+        return all(machine.powered for machine in cluster.machines) and all(pod.ready for pod in there)
+
+    with suppress(WaitTimeout):
+        cluster.wait(back, RECOVERS, "pods to be Ready")

@@ -1,0 +1,169 @@
+"""Translates commands that a user edited or added in an exported plan into steps.
+
+Only commands whose effect is certain are translated. The caller reports any other command as not understood, so an edit
+is never evaluated as if it had not been made.
+"""
+
+from __future__ import annotations
+
+import re
+import shlex
+from collections import Counter
+from collections.abc import Sequence
+from dataclasses import dataclass
+
+from harness.addons.cmdline.normalize import with_namespace
+from harness.addons.cmdline.read_only import silent
+from harness.addons.runbooks.command_table import Call, understood
+from harness.cluster import CENTRAL, Database
+from harness.cluster.addresses import split_list
+from harness.procedures import steps
+from harness.procedures.steps import Step
+
+_SHELL_SYNTAX = re.compile(r"[;&|<>$`(\\]")
+_SCALE_IN = re.compile(
+    r"""until \[ "\$\(kubectl get deployment ovn-central -n (?P<namespace>\S+) """
+    r"""-o 'jsonpath=\{\.status\.readyReplicas\}'\)" = (?P<ready>\d{1,3}) \]; do sleep \d+; done; (?P<scale>.*)"""
+)
+_MIN_READY = re.compile(r'kubectl patch deployment ovn-central -p \{"spec":\{"minReadySeconds":(\d{1,4})\}\}')
+_SECONDS = {"": 1, "s": 1, "m": 60, "h": 3600}
+MAX_SLEEP_SECONDS = 3600
+
+
+class UntranslatableCommand(Exception):
+    """The effect of a command is not known. The message describes what was expected instead."""
+
+
+@dataclass(frozen=True, slots=True)
+class ExportContext:
+    """The unedited parts of an export: its original ``steps``, and the ``namespace`` that its commands use."""
+
+    steps: Sequence[Step]
+    namespace: str
+
+    @classmethod
+    def of(cls, text: str, original: Sequence[Step]) -> ExportContext:
+        namespaces = Counter(re.findall(r"\bkubectl [^\n;|]*? -n ([a-z0-9-]+)", text))
+        return cls(original, max(namespaces, key=namespaces.__getitem__, default=""))
+
+    def check(self, field: str, value: object, *, kind: type[Step] = Step) -> None:
+        """Raise :class:`UntranslatableCommand` unless an original step has ``value`` in ``field``.
+
+        The export describes only the nodes, addresses and workloads that its steps use. Others cannot be simulated.
+        """
+        values = (getattr(step, field, ()) for step in self.steps if isinstance(step, kind))
+        known = dict.fromkeys(item for value in values for item in (value if isinstance(value, tuple) else (value,)))
+        if value not in known:
+            raise UntranslatableCommand(f"a value that the plan uses ({', '.join(map(str, known))}) instead of {value}")
+
+
+def translate(command: str, context: ExportContext, original: Step | None = None) -> tuple[Step, ...]:
+    """Return the steps that ``command`` performs. A comment or a read-only command has none.
+
+    ``original`` is the step that was exported in this place. Raises :class:`UntranslatableCommand`.
+    """
+    if (guarded := _SCALE_IN.fullmatch(command.strip())) and guarded["namespace"] == context.namespace:
+        return (_scale_in(int(guarded["ready"]), translate(guarded["scale"], context), original),)
+    if command.lstrip().startswith("#") or not command.strip():
+        return ()
+    unknown = UntranslatableCommand(
+        "the exported command, or a single kubectl scale, set env, label or rollout command without shell syntax"
+    )
+    try:
+        arguments = shlex.split(command, comments=True)
+    except ValueError:
+        raise unknown from None
+    if not arguments or _SHELL_SYNTAX.search(command):
+        raise unknown
+    plain, namespace = with_namespace(arguments)
+    call = understood(arguments, 0, command)
+    needs_namespace = not isinstance(call, Call) or call.verb not in ("label", "unlabel", "backup", "sleep")
+    if isinstance(call, Call) and call.verb in ("list", "status"):
+        return ()
+    if min_ready := _MIN_READY.fullmatch(" ".join(plain)):
+        step: Step | None = steps.SetMinReadySeconds(CENTRAL, int(min_ready[1]))
+    else:
+        step = _step_of(call, context, original) if isinstance(call, Call) else None
+    if step is None and silent(arguments):
+        return ()
+    if step is None:
+        raise unknown
+    if needs_namespace and namespace != context.namespace:
+        raise UntranslatableCommand(f"-n {context.namespace}, as in the other commands")
+    return (step,)
+
+
+def _scale_in(ready: int, scale: tuple[Step, ...], original: Step | None) -> Step:
+    """Translate the exported loop that waits for ``ready`` replicas, followed by the command ``scale``."""
+    if len(scale) == 1 and isinstance(step := scale[0], steps.Scale) and step.workload == CENTRAL:
+        if step.replicas == ready:
+            return steps.ScaleIn(CENTRAL, ready)
+        if isinstance(original, steps.ScaleIn) and original.replicas == ready:
+            return step  # The loop ends as planned, and no longer protects this number of replicas.
+    raise UntranslatableCommand("the same number of replicas in the loop and in kubectl scale")
+
+
+def _step_of(call: Call, context: ExportContext, original: Step | None) -> Step | None:
+    match call.verb:
+        case "backup":
+            return steps.Backup(Database(call["db"]))
+        case "sleep":
+            seconds = float(call["seconds"]) * _SECONDS[call["unit"]]
+            return steps.Sleep(seconds) if seconds <= MAX_SLEEP_SECONDS else None
+        case "label" | "unlabel":
+            context.check("node", call["node"])
+            context.check("key", call["key"])
+            if call.verb == "unlabel":
+                return steps.Unlabel(call["node"], call["key"])
+            context.check("value", call["value"], kind=steps.Label)
+            return steps.Label(call["node"], call["key"], call["value"])
+        case "scale" | "env" | "rollout" | "restart" | "pause" | "resume":
+            return _workload_step(call, context, original)
+    return None
+
+
+def _workload_step(call: Call, context: ExportContext, original: Step | None) -> Step | None:
+    name, kind = call["name"], "DaemonSet" if call["kind"].startswith(("daemon", "ds")) else "Deployment"
+    context.check("workload", name)
+    own = ExportContext([step for step in context.steps if getattr(step, "workload", "") == name], context.namespace)
+    own.check("kind", kind)
+    same_workload = original is not None and getattr(original, "workload", "") == name
+    restarts = bool(getattr(original, "restarts_members", False)) if same_workload else name == CENTRAL
+    match call.verb:
+        case "env":
+            own.check("variable", call["variable"])
+            addresses = tuple(split_list(call["value"]))
+            for address in addresses or ("an empty list",):
+                context.check("addresses", address)
+            return steps.SetEnv(kind, name, call["variable"], addresses, restarts_members=restarts)
+        case "rollout":
+            if same_workload and isinstance(original, steps.AwaitClients | steps.RestartOutdated):
+                return original  # These steps are exported as this command.
+            return steps.RolloutStatus(kind, name, restarts_members=restarts)
+        case "restart":
+            return steps.RestartRollout(kind, name, restarts_members=name == CENTRAL)
+        case "scale" if kind == "Deployment" and call["count"].isdecimal() and len(call["count"]) <= 2:
+            return steps.Scale(name, int(call["count"]))
+        case "pause" if kind == "Deployment":
+            return steps.PauseRollout(name)
+        case "resume" if kind == "Deployment":
+            return steps.ResumeRollout(name)
+    return None
+
+
+def translate_script_step(arguments: str, context: ExportContext, original: Step | None) -> tuple[Step, ...]:
+    """Translate the ``arguments`` of a ``step`` line in an exported script: a title, followed by a command."""
+    try:
+        _title, *command = shlex.split(arguments)
+    except ValueError:
+        raise UntranslatableCommand("a title and a command, with balanced quotes") from None
+    if _SHELL_SYNTAX.search(arguments):
+        raise UntranslatableCommand("a single command without shell syntax")
+    match command:
+        case ["scale_in", replicas] if replicas.isdecimal() and len(replicas) <= 2:
+            return (steps.ScaleIn(CENTRAL, int(replicas)),)
+        case ["kick", "nb" | "sb" as database, address] if isinstance(original, steps.Remove):
+            if address != original.address:
+                context.check("addresses", address)
+            return (steps.Remove(Database(database), address),)
+    return translate(shlex.join(command), context, original)

@@ -1,0 +1,282 @@
+"""Reads the runbooks and scripts that ``ovnswap plan`` exports.
+
+A step has checks and waits that its commands do not show, so each section stores its step in a hidden comment, together
+with a checksum (the seal) of the commands. Sections can be removed, repeated and moved. If the seal does not match, the
+edited commands are translated into steps, or reported as not understood.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import itertools
+import json
+import re
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
+from typing import Any
+
+from harness.addons.cmdline.detect import reaches_cluster
+from harness.addons.runbooks.command_table import Unclear
+from harness.addons.runbooks.formats.edited_commands import (
+    ExportContext,
+    UntranslatableCommand,
+    translate,
+    translate_script_step,
+)
+from harness.cluster import ClusterView
+from harness.procedures.plan import Plan, Target
+from harness.procedures.steps import Step, from_dict
+
+PLAN = re.compile(r"<!-- ovnswap plan (\{.*\}) -->")
+STEP = re.compile(r"<!-- ovnswap step (\{.*\}) -->")
+
+_DATA = re.compile(r"^#= ?(\S+)$", re.MULTILINE)
+"""What a script says of its plan, for programs."""
+_CALL = re.compile(r"step (?P<number>\d+) (?P<arguments>.*)")
+MAX_EDITED_LINES = 60
+"""Limit for the commands of an edited section, because finding the exported ones among them takes cubic time."""
+
+_DIGEST = re.compile(r"^- Digest: `([0-9a-f]{16})`$", re.MULTILINE)
+_DIGEST_OF_SCRIPT = re.compile(r"^# digest:  [0-9a-f]{16}$", re.MULTILINE)
+
+_HELPER = re.compile(
+    "|".join(
+        (
+            r"(pod_on|label_of_central|restart_agents?)\(\) \{$",
+            r"  kubectl get (pod|deployment ovn-central) -n \S+ (-l app=ovn-central )?\\$",
+            r"    --field-selector \"spec\.nodeName",
+            r"    -o go-template='[^']*'$",
+            r"  how=\$\(kubectl get daemonset ",
+            r"  (?:  )?(\[ \"\$how\" != OnDelete \] \|\| kubectl patch|kubectl rollout status) \"?daemonset",
+            r"  if kubectl get node \| grep NotReady; then$",
+            r"    echo \"These nodes are down and left out\. [^\"$`\\]*\$1 pod\.\"$",
+            r"    (app|new)=\$\(kubectl get daemonset \"\$1\" [^`;|&]*\)$",
+            r"    for node in \$nodes; do restart_agent \"\$app\" \"\$node\" \"\$new\"; done$",
+            r"(    nodes|  old)=\$\(kubectl get pod [^`;|&]*\)$",
+            r"  if \[ \"\$old\" != \"\$3\" \] && kubectl get node [^`;&|]* \| grep -v NotReady; then$",
+            r"    kubectl delete pod -n \S+ -l \"app=\$1\" --field-selector \"spec\.nodeName=\$2\"$",
+            r"    until kubectl wait pod [^`;|&]*; do sleep 3; done$",
+            r"  (fi|else)$",
+            r"\}$",
+        )
+    )
+)
+"""The lines of the shell functions that such a runbook begins with."""
+
+
+def is_script(text: str) -> bool:
+    """Whether ``ovnswap plan -o sh`` wrote it before its scripts had their steps as data."""
+    return text.startswith("#!") and _DIGEST_OF_SCRIPT.search(text) is not None
+
+
+def is_export(data: bytes) -> bool:
+    """Whether ``ovnswap plan`` wrote it, as a page or as a script."""
+    text = data.decode(errors="replace")
+    return any(mark.search(text) for mark in (PLAN, _DIGEST_OF_SCRIPT, _DATA))
+
+
+def plan_mark(plan: Plan) -> str:
+    """What a runbook says of its plan, unseen."""
+    return f"<!-- ovnswap plan {_json({**_about(plan), 'steps': [step.as_dict() for step in plan.steps]})} -->"
+
+
+def _about(plan: Plan) -> dict[str, object]:
+    """All of a plan but its steps."""
+    return {key: value for key, value in plan.as_dict().items() if key in ("procedure", "verb", "old", "new", "order")}
+
+
+def step_mark(step: Step, typed: tuple[str, ...]) -> str:
+    """What a section says of its step, unseen; ``typed`` are its commands."""
+    data = step.as_dict()
+    return f"<!-- ovnswap step {_json({**data, 'seal': _seal(data, typed)})} -->"
+
+
+def script_data(plan: Plan, typed: Sequence[str], text: str) -> list[str]:
+    """The last lines of a script: its steps, each tied to its command in ``typed``, and the rest of ``text``."""
+    steps = [step.as_dict() for step in plan.steps]
+    sealed = [{**step, "seal": _seal(step, [call])} for step, call in zip(steps, typed, strict=True)]
+    data = json.dumps({**_about(plan), "steps": sealed, "rest": _rest(_commands(text))}, separators=(",", ":"))
+    data = data.replace(" ", "\\u0020")  # editors remove blanks at the end of a line
+    lines = [data[at : at + 76] for at in range(0, len(data), 76)]
+    return ["# The plan as data, for ovnswap lint, gate and rehearse:", *(f"#= {line}" for line in lines)]
+
+
+def _commands(text: str) -> list[tuple[int, str]]:
+    """(line, command) of a script's lines, folded ones in one piece; no comments."""
+    found: list[tuple[int, str]] = []
+    folded = False
+    for number, line in enumerate(text.splitlines(), 1):
+        if not folded and (not line.strip() or line.startswith("#")):
+            continue
+        piece = line.removesuffix("\\").strip()
+        if folded:
+            found[-1] = found[-1][0], f"{found[-1][1]} {piece}"
+        else:
+            found.append((number, piece))
+        folded = line.endswith("\\")
+    return found
+
+
+def _rest(commands: Sequence[tuple[int, str]]) -> str:
+    """Stands for all commands that are no step: the functions that steps call."""
+    text = "\n".join(line for _, line in commands if _CALL.fullmatch(line) is None)
+    return hashlib.blake2b(text.encode(), digest_size=6).hexdigest()
+
+
+def _seal(step: Mapping[str, object], typed: Sequence[str]) -> str:
+    """Ties a step to its commands, so that neither can be changed alone."""
+    return hashlib.blake2b(_json([step, *typed]).encode(), digest_size=6).hexdigest()
+
+
+def _json(data: object) -> str:
+    return json.dumps(data, sort_keys=True, ensure_ascii=True).replace(">", "\\u003e")
+
+
+Found = tuple[Plan, list[tuple[int, str]], list[Unclear]]
+
+
+def read(text: str, view: ClusterView | None) -> Found | None:
+    """The plan, each step's line and title, and what does not fit; None if it is no such runbook. Without a ``view``
+    nothing is said of whether its nodes are there."""
+    lines = [line.rstrip() for line in text.splitlines()]
+    head = next((found for line in lines if (found := PLAN.fullmatch(line))), None)
+    if head is None:
+        return _read_script(text, view)
+    steps: list[Step] = []
+    at: list[tuple[int, str]] = []
+    unclear: list[Unclear] = []
+    sections = [number for number, line in enumerate(lines) if line.startswith("## ")]
+    head_lines = _typed(lines[: sections[0]] if sections else lines, 1)
+    unclear += [Unclear(*one, "no command here but pod_on") for one in head_lines if not _HELPER.match(one[1])]
+    if not sections:
+        unclear.append(Unclear(len(lines), "the end of the page", "the plan's steps before it"))
+    try:
+        about = json.loads(head[1])
+        parts = [(start + 1, lines[start:end]) for start, end in itertools.pairwise([*sections, len(lines)])]
+        marked = (_read_mark(section) for _, section in parts)
+        original = [*map(from_dict, about["steps"])] if "steps" in about else [mark[0] for mark in marked if mark]
+        context = ExportContext.of(text, original)
+        for number, section in parts:
+            written, wrong = _section(section, number, context)
+            steps += [step for step, _, _ in written]
+            at += [(line, title) for _, line, title in written]
+            unclear += wrong
+        plan = _plan(about, steps, view, lines[0], unclear)
+        if plan.exported_steps is None and _DIGEST.findall(text) == [plan.digest]:
+            plan = replace(plan, exported_steps=plan.steps)
+    except (ValueError, KeyError, TypeError, AttributeError):
+        return None
+    return plan, at, unclear
+
+
+def _plan(
+    data: Mapping[str, Any], steps: Sequence[Step], view: ClusterView | None, first: str, unclear: list[Unclear]
+) -> Plan:
+    """The plan that ``data`` tells of. Nodes that ``view`` has not are ``unclear``, at the file's ``first`` line."""
+    old, new = (Target(**data[key]) if data[key] else None for key in ("old", "new"))
+    needs = {"remove": [old], "add": [new], "replace": [old, new]}.get(data["verb"], [])
+    texts = [
+        data["procedure"],
+        data["verb"],
+        *(text for node in (old, new) if node for text in (node.node, node.address)),
+    ]
+    if None in needs or not all(isinstance(text, str) for text in texts):
+        raise ValueError("the plan's description is invalid")
+    for about in (old, new):
+        if about is not None and view is not None and about.misplaced(view):
+            unclear.insert(0, Unclear(1, first, f"a node of the cluster instead of {about.node} ({about.address})"))
+    exported = tuple(map(from_dict, data["steps"])) if "steps" in data else None
+    return Plan(data["procedure"], data["verb"], old, new, tuple(steps), data["order"], exported_steps=exported)
+
+
+def _read_script(text: str, view: ClusterView | None) -> Found | None:
+    """As :func:`read`, of a script. Its steps may be removed and moved, too."""
+    try:
+        data = json.loads("".join(_DATA.findall(text)))
+        known = {one.pop("seal"): from_dict(one) for one in data["steps"]}
+        plain = {seal: step.as_dict() for seal, step in known.items()}
+    except (ValueError, KeyError, TypeError, AttributeError):
+        return None
+    steps: list[Step] = []
+    at: list[tuple[int, str]] = []
+    unclear: list[Unclear] = []
+    commands, original = _commands(text), [*map(from_dict, data["steps"])]
+    context = ExportContext.of("\n".join(command for _, command in commands), original)
+    for line, command in commands:
+        if (call := _CALL.fullmatch(command)) is None:
+            continue
+        step = next((known[seal] for seal, one in plain.items() if seal == _seal(one, [call["arguments"]])), None)
+        exported = dict(enumerate(original, start=1)).get(int(call["number"][:9]))
+        try:
+            found = (step,) if step is not None else translate_script_step(call["arguments"], context, exported)
+        except UntranslatableCommand as error:
+            unclear.append(Unclear(line, command, str(error)))
+        else:
+            steps += found
+            at += [(line, command)] * len(found)
+    if _rest(commands) != data["rest"]:
+        unclear.append(Unclear(1, text.partition("\n")[0], "the functions as ovnswap plan wrote them: one is changed"))
+    try:
+        return _plan(data, steps, view, text.partition("\n")[0], unclear), at, unclear
+    except (ValueError, KeyError, TypeError):
+        return None
+
+
+def _read_mark(section: list[str]) -> tuple[Step, dict[str, Any], str] | None:
+    """Return the step in the section's hidden comment, its fields and its seal. Return None if it is invalid."""
+    mark = next((found for line in section if (found := STEP.fullmatch(line))), None)
+    try:
+        data = json.loads(mark[1]) if mark else {}
+        seal = data.pop("seal")
+        return from_dict(data), data, seal
+    except (ValueError, KeyError, TypeError, AttributeError):
+        return None
+
+
+def _section(
+    lines: list[str], number: int, context: ExportContext
+) -> tuple[list[tuple[Step, int, str]], list[Unclear]]:
+    """Return the steps of a section, each with its line and text, and the commands that are not understood.
+
+    The exported commands can have other commands before and after them. If they were edited themselves, every command
+    of the section is translated.
+    """
+    mark, commands, title = _read_mark(lines), _typed(lines, number), lines[0].removeprefix("## ")
+    if mark is not None and mark[2] == _seal(mark[1], [text for _, text in commands]):
+        return [(mark[0], number, title)], []
+    if not commands and mark is None and any(STEP.fullmatch(line) or reaches_cluster(line) for line in lines):
+        return [], [Unclear(number, lines[0], "the commands of this section in a fenced code block")]
+    if len(commands) > MAX_EDITED_LINES:
+        return [], [Unclear(number, lines[0], f"at most {MAX_EDITED_LINES} lines of commands in a section")]
+    commands = [(line, text.strip()) for line, text in commands if text.strip() and not text.lstrip().startswith("#")]
+    kept = _find_exported(commands, *mark[1:]) if mark is not None else range(0)
+    original = mark[0] if mark is not None and mark[0] in context.steps else None
+    found: list[tuple[Step, int, str]] = []
+    for index, (line, text) in enumerate(commands):
+        if mark is not None and index in kept:
+            found += [(mark[0], number, title)] if index == kept.start else []
+            continue
+        try:
+            found += [(step, line, text) for step in translate(text, context, None if kept else original)]
+        except UntranslatableCommand as error:
+            # Keep the exported step, so that lint does not also report it as missing.
+            return [(original, number, title)] if original else [], [Unclear(line, text, str(error))]
+    return found, []
+
+
+def _find_exported(commands: Sequence[tuple[int, str]], data: Mapping[str, Any], seal: str) -> range:
+    """Return the indexes of the consecutive ``commands`` that match ``seal``. The range is empty if none do."""
+    texts = [text for _, text in commands]
+    spans = itertools.combinations(range(len(texts) + 1), 2)
+    return next((range(start, end) for start, end in spans if _seal(data, texts[start:end]) == seal), range(0))
+
+
+def _typed(lines: list[str], number: int) -> list[tuple[int, str]]:
+    """(line, command) of every fenced line."""
+    found, inside = [], False
+    for offset, line in enumerate(lines):
+        if line.lstrip().startswith(("```", "~~~")):
+            inside = not inside
+        elif inside:
+            found.append((number + offset, line))
+    return found

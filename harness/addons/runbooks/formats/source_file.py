@@ -1,0 +1,176 @@
+"""A runbook's file as text, and its parts: what is typed, with the output that is shown below it, and headings."""
+
+from __future__ import annotations
+
+import os
+import re
+from codecs import BOM_UTF8, BOM_UTF16_BE, BOM_UTF16_LE
+from collections.abc import Iterable
+from dataclasses import dataclass, field
+from pathlib import Path
+
+from harness.addons.cmdline import bash_grammar as grammar
+from harness.addons.runbooks.formats.embedded_scripts import script_in
+from harness.errors import BadInput
+from harness.util.bounded_read import MIB, read_bounded
+from harness.util.terminal_text import decoded
+
+LONGEST = 1024 * 1024
+"""Bytes of a runbook: the page has ten thousand, so whoever names something bigger has named the wrong file."""
+MAX_PROGRAM_BYTES = 256 * MIB
+"""The size limit for a file that is run, which can be a compiled program."""
+LONGEST_LINE = 8192
+"""Bytes of a line: an exported step has some hundred."""
+LARGEST, MOST = 200_000, 200
+"""Bytes of a called file that is read, and how many are."""
+INVENTORY = re.compile(r"(?:inventory|hosts)(?:\.\w+)?")
+OPEN, CLOSE, _BLANK = "\ue000", "\ue001", "\ue002"
+"""In place of the brackets of a placeholder, and of its blanks."""
+_PLACEHOLDER = re.compile(r"(?<!<)<([^\s<>()&|;$`'\"=][^<>()&|;\n]*)(?<!\s)>")
+_TEMPLATE = re.compile(r"\{\{-? *[.(\[]*([\w.]+)(?:[ |\[][^{}\n]*)?\}\}")
+
+
+class NotARunbook(BadInput):
+    """The file was read completely and has no commands that change a cluster."""
+
+
+@dataclass(slots=True)
+class Typed:
+    """What is to be typed, from ``line`` on. ``output`` is shown below it, ``prose`` stands above it.
+
+    ``host``: the one that the prompt names. ``aside``: for a command that may only be spoken of, what would be expected
+    if it were to be typed. ``alone``: a program runs it in a shell of its own, and nobody looks at what it prints.
+    ``above``: the machines that the words above it name (:mod:`.machines`).
+    """
+
+    line: int
+    text: str
+    prose: str = ""
+    host: str = ""
+    aside: str = ""
+    alone: bool = False
+    above: str = ""
+    output: list[tuple[int, str]] = field(default_factory=list)
+
+
+@dataclass(frozen=True, slots=True)
+class Heading:
+    line: int
+    text: str
+
+
+def hidden(text: str) -> str:
+    """``text`` with every ``<placeholder>`` as one word: for a shell its brackets would name files. A template's
+    ``{{ name }}`` is one, too."""
+    text = _TEMPLATE.sub(lambda found: f"<{found[1]}>", text)
+    return _PLACEHOLDER.sub(lambda found: OPEN + found[1].replace(" ", _BLANK) + CLOSE, text)
+
+
+def shown(text: str) -> str:
+    """``text`` with placeholders as they were written."""
+    return text.replace(OPEN, "<").replace(CLOSE, ">").replace(_BLANK, " ")
+
+
+def whole(text: str) -> bool:
+    """Whether ``text`` is all of a command: nothing in it still has to be closed."""
+    return not text.endswith("\\") and not grammar.parse(hidden(text)).root_node.has_error
+
+
+def decode(data: bytes, name: str) -> str:
+    """The file's text. Raises :class:`BadInput` for an empty file, a huge one, and what is no UTF-8 text."""
+    if len(data) > LONGEST:
+        raise BadInput(f"{name} is larger than {LONGEST >> 20} MiB", todo="name a runbook: a page or a script")
+    if not data.strip():
+        raise NotARunbook(f"{name} is no runbook: it is empty", todo="name a page or a script with commands")
+    if data.lstrip()[:9].lower().startswith((b"<!doctype", b"<html")):
+        for element in (b"head", b"script", b"style", b"svg", b"nav", b"footer"):  # no text, and often one long line
+            kept, at, closing = [], 0, b"</" + element + b">"
+            while (start := data.find(b"<" + element, at)) >= 0 and (end := data.find(closing, start)) >= 0:
+                kept += [data[at:start], b"\n" * data.count(b"\n", start, end)]
+                at = end + len(closing)
+            data = b"".join([*kept, data[at:]])
+    for number, part in enumerate(data.split(b"\n"), 1):
+        if len(part) > LONGEST_LINE:
+            raise BadInput(f"{name}:{number} is longer than {LONGEST_LINE} bytes", todo="break the line")
+    try:
+        return decoded(data).replace("\r\n", "\n").replace("\0", "")
+    except UnicodeDecodeError as error:
+        if b"\0" in data:
+            raise NotARunbook(f"{name} is no runbook: it is no text", todo="name a page or a script") from None
+        line = data[: error.start].count(b"\n") + 1
+        raise BadInput(f"{name}:{line}: byte {error.start} is no UTF-8 text", todo="save the file as UTF-8") from None
+
+
+def wrong_for_bash(data: bytes, text: str, name: str) -> tuple[int, str] | None:
+    """(line, in words) of what bash can't take in a script as it is saved, though an editor shows nothing of it; None
+    for a page, which nobody runs."""
+    if not is_shell(text, name):
+        return None
+    if data.startswith((BOM_UTF16_LE, BOM_UTF16_BE)):
+        return 1, "it is saved as UTF-16"
+    ends = [number for number, line in enumerate(data.split(b"\n"), 1) if line.endswith(b"\r")]
+    if ends:
+        return ends[0], f"{len(ends)} lines end with a carriage return"
+    return (1, "it begins with a byte order mark") if data.startswith(BOM_UTF8) else None
+
+
+def is_shell(text: str, name: str) -> bool:
+    return name.endswith((".sh", ".bash")) or text.startswith("#!")
+
+
+def command_of(path: Path, content: str) -> list[str]:
+    """How a script is run, in the sandbox; [] for a page."""
+    if script_in(content, path.name):
+        return ["bash", f"/script/{path.name}"]
+    if content.startswith("#!"):
+        words = content.splitlines()[0][2:].split()
+        name = words[1] if words and words[0].endswith("/env") and len(words) > 1 else words[0] if words else ""
+        program = {"python": "python3", "sh": "sh", "dash": "sh"}.get(Path(name).name, Path(name).name)
+        return [program, f"/script/{path.name}"]
+    if path.suffix == ".mk" or path.name.lower() in ("makefile", "gnumakefile"):
+        return ["make", f"--file=/script/{path.name}"]  # its first target
+    known = {".sh": "bash", ".bash": "bash", ".py": "python3", ".yml": "ansible-playbook", ".yaml": "ansible-playbook"}
+    return [known[path.suffix], f"/script/{path.name}"] if path.suffix in known else []
+
+
+def called(path: Path, content: str) -> tuple[dict[str, Path], dict[str, str]]:
+    """(paths, texts of the files) below the directory of ``path`` that ``content`` names, or that such a file names: a
+    library, manifests, a role. A playbook has its variables and its inventory too. Hidden files are left out."""
+    root = path.resolve().parent
+    root = root.parents[1] if root.parts[-2:] == (".github", "workflows") else root
+    there = {one.name for one in root.iterdir() if not one.name.startswith(".")} - {path.name}
+    if command_of(path, read(path) if path.exists() else content)[:1] == ["ansible-playbook"]:
+        content += " ".join([" group_vars host_vars", *filter(INVENTORY.fullmatch, sorted(there))])
+    shown, texts, unread = dict[str, Path](), dict[str, str](), [content]
+    while unread:
+        for word in dict.fromkeys(re.findall(r"\w[\w./-]*", unread.pop())):
+            parts = Path(word).parts
+            names = ["/".join(parts[at:]) for at, part in enumerate(parts) if part in there and part != "roles"]
+            for name in names + [f"roles/{word.removeprefix('roles/')}"] * ("roles" in there):
+                one = (root / name).resolve()
+                if name in shown or root not in one.parents or not os.access(one, os.R_OK) or "/." in f"/{name}":
+                    continue
+                shown[name] = one
+                of_ansible = name.startswith(("roles/", "group_vars", "host_vars", "inventory"))
+                for file in sorted(one.rglob("*.y*ml" if of_ansible else "[!.]*.sh")) if one.is_dir() else [one]:
+                    inside = root in file.resolve().parents and file.is_file() and os.access(file, os.R_OK)
+                    if inside and file.stat().st_size < LARGEST and len(texts) < MOST:
+                        unread.append(texts.setdefault(str(name / file.relative_to(one)), read(file)))
+    return shown, texts
+
+
+def moved(text: str, names: Iterable[str]) -> str:
+    """``text`` with the paths of the files beside it, such as /opt/ovn/restart.sh, as they are where it runs."""
+    known = "|".join(map(re.escape, names)) or r"\0"
+    places = r"(?<![\w./})\"-])/(?:opt|srv|root|home|usr/local|etc)(?:/[\w.-]+)*?"
+    return re.sub(rf"{places}/({known})(?![\w.-])", r"/script/\1", text)
+
+
+def read(path: Path) -> str:
+    """Return the text of a script. Carriage returns are kept, because bash treats them as part of a word."""
+    return read_bytes(path).decode(errors="replace")
+
+
+def read_bytes(path: Path) -> bytes:
+    """Return the content of a script or program. Raises :class:`BadInput` if it is too large."""
+    return read_bounded(path, MAX_PROGRAM_BYTES, "a program")

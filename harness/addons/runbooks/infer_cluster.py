@@ -1,0 +1,366 @@
+"""Finds out which cluster a runbook is written for, so that a lab like it can be made.
+
+Names, addresses, server ids, the namespace, the label and the directory are taken from the file. The rest is filled in:
+a member without a name is called by its address, and an unknown id is the leaving node's.
+"""
+
+from __future__ import annotations
+
+import ipaddress
+import re
+from collections import Counter
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass, replace
+from itertools import count, pairwise
+
+from harness.addons.runbooks.command_table import Call
+from harness.addons.runbooks.name_mapping import Example, is_placeholder
+from harness.addons.runbooks.sections import Section
+from harness.addons.runbooks.to_steps import target
+from harness.cluster import DATABASES, Database
+from harness.cluster.addresses import is_ip, split_list
+from harness.cluster.spec import ClusterSpec, ServerId
+
+LABELS = ("kube-ovn/role", "node-role.kubernetes.io/control-plane", "node-role.kubernetes.io/master")
+"""Keys of labels that charts of Kube-OVN choose ovn-central's nodes by (MASTER_NODES_LABEL in its values)."""
+USUAL = ClusterSpec()
+_EXAMPLE = dict(zip(replace(USUAL, members=9).addresses(), replace(USUAL, members=9).node_names(), strict=True))
+"""Names by addresses of the documentation's cluster."""
+_NAME = re.compile(r"[a-z0-9]([-.a-z0-9]*[a-z0-9])?")
+_DIRECTORY = re.compile(
+    r"(?!/etc/ovn/[^/]*$)(/.*)/ovn[ns]b_db\.db|(?!(?:/var)?/(?:run|log|tmp)/|/etc/ovn$)((?:/.*)?/ovn)"
+)
+"""The databases' directory on a node, in the path of a database or of the directory itself."""
+MOST = 8
+OTHERS = 2
+"""Members beside the node that a procedure is about, where nothing says how many there are."""
+_ADDRESS = r"(?<![\w.])(?!0\.|127\.|255\.)(?:\d{1,3}\.){3}\d{1,3}(?!\w|\.\d|/\d)"
+_LIST = re.compile(rf"{_ADDRESS}(?:(?:[ \t\\\"'`,、，和]|\band\b|\n[ \t]*(?=[-\"'])-?){{1,24}}{_ADDRESS})+")
+"""As a command, a sentence, an array of bash, Python or YAML has it."""
+_HOST = r"(?<![\w.$/=-])((?=[a-z.-]*[\d-])[a-z][a-z0-9.-]*[a-z0-9])(?![\w-])"
+_PAIRS = (
+    re.compile(rf"(?a){_HOST}(?:[^\w\n]{{1,12}}|[ \t]+ansible_host=)(?P<address>{_ADDRESS})"),
+    re.compile(rf"(?a)(?P<address>{_ADDRESS})[ \t|(（]{{1,12}}{_HOST}"),
+)
+"""A name beside its address. A host's name has a digit or a dash in it: others can't be told from words."""
+_NO_NAME = re.compile(r"(?:kube-)?ov[ns]|kube-system|v\d")
+_NEW, _OLD = r"new|join|add|come|新", r"old|leav|remov|dead|gone|旧|下线"
+
+
+@dataclass(frozen=True, slots=True)
+class ToldNodes:
+    """What a file names outside its commands: in sentences, tables, answers, variables, constants.
+
+    ``nodes``: addresses by name. ``lists``: addresses that stand together, in the file's order. ``alone``: addresses
+    outside any list, each with the words before it.
+    """
+
+    nodes: dict[str, str]
+    lists: tuple[tuple[str, ...], ...]
+    alone: dict[str, str]
+
+    @classmethod
+    def of(cls, text: str) -> ToldNodes:
+        nodes: dict[str, str] = {}
+        for found in (one for pattern in _PAIRS for one in pattern.finditer(text)):
+            name, address = next(one for one in found.groups() if one != found["address"]), found["address"]
+            known = name in nodes or address in nodes.values()
+            if is_ip(address) and not (known or _NO_NAME.match(name) or _LIST.match(text, found.start("address"))):
+                nodes[name] = address
+        lists = (tuple(dict.fromkeys(filter(is_ip, re.findall(_ADDRESS, one[0])))) for one in _LIST.finditer(text))
+        rest, alone = _LIST.sub(" ", text), dict[str, str]()
+        for found in re.finditer(_ADDRESS, rest):
+            if is_ip(found[0]):
+                alone.setdefault(found[0], rest[max(0, found.start() - 40) : found.start()].rpartition("\n")[2])
+        return cls(nodes, tuple(one for one in lists if len(one) > 1), alone)
+
+    @property
+    def addresses(self) -> list[str]:
+        """The members' addresses: the first longest list, which is NODE_IPS; without a list, the named nodes'."""
+        if self.lists:
+            return [*max(self.lists, key=len)]
+        return [*self.nodes.values()] if len(self.nodes) > 1 else []
+
+    def about(self, *, joins: bool, other: str = "") -> str:
+        """The address of the node that joins or leaves; "" if nothing tells. It is not ``other``."""
+        own, opposite = (_NEW, _OLD) if joins else (_OLD, _NEW)
+        alone = {address: words.lower() for address, words in self.alone.items() if address != other}
+        called = [at for at, words in alone.items() if re.search(own, words) and not re.search(opposite, words)]
+        listed = self.addresses
+        differ = [at for at in listed if at != other and any(at not in one for one in self.lists)]
+        network = ".".join([*listed[0].split(".")[:2], ""]) if listed else ""  # a name server is mostly in another one
+        unnamed = [at for at in alone if at not in self.nodes.values() and at.startswith(network)]
+        if found := [*called, *(unnamed if len(unnamed) == 1 else ()), *differ]:
+            return found[0]
+        if not (joins and listed):
+            return ""
+        numbers = [int(ipaddress.ip_address(at)) for at in listed]
+        put_first = len(listed) > 2 and sorted(numbers) == [*numbers[1:], numbers[0]]
+        return listed[0 if put_first else -1]
+
+
+@dataclass(frozen=True, slots=True)
+class WrittenFor:
+    """The cluster of one procedure: ``verb`` and ``line`` name the procedure, ``node`` is the one that it is about.
+
+    ``literal``: the file names members by addresses or ids and has no listing that says whose they are, so it fits no
+    other cluster.
+    """
+
+    verb: str
+    line: int
+    node: str
+    spec: ClusterSpec
+    literal: bool
+    named: bool = False
+    """Whether the file itself calls that node so."""
+
+    def words(self) -> str:
+        """Who is a member, and what the cluster has of its own."""
+        pairs = tuple(zip(self.spec.node_names(), self.spec.addresses(), strict=True))
+        named = [address if name == _called(address) else f"{name} {address}" for name, address in pairs]
+        own = [self.spec.namespace] * (self.spec.namespace != USUAL.namespace)
+        own += [f"label {self.spec.label[0]}"] * (self.spec.label != USUAL.label)
+        own += [self.spec.directory] * (self.spec.directory != USUAL.directory)
+        spares = named[self.spec.members :]
+        members = f"members {', '.join(named[: self.spec.members])}"
+        return "; ".join([members, *([f"others {', '.join(spares)}"] if spares else []), *own])
+
+    def moved(self, text: str, spec: ClusterSpec, node: str) -> tuple[str, ClusterSpec]:
+        """The procedure's ``text`` for ``node`` of the cluster ``spec``, and that cluster with the file's server ids.
+
+        The other members take each other's places in order. A list that has all of them gets those of ``spec``, and
+        ovn-central as many replicas more. A text that is written for this node of this cluster stays as it is.
+        """
+        shown = {at for at in self.spec.addresses() if re.search(rf"(?<![\w.]){re.escape(at)}\b", text)}
+        if spec.nodes and (self.node == node if self.named else shown <= {*spec.addresses()}):
+            return text, spec
+        names = {self.node: node}
+        theirs, ours = (
+            [name for name in one.node_names()[: one.members] if name != own]
+            for one, own in ((self.spec, self.node), (spec, node))
+        )
+        names |= zip(theirs, ours, strict=False)
+        if self.verb != "add":
+            names |= zip(self.spec.node_names()[self.spec.members :], spec.node_names()[spec.members :], strict=False)
+        addresses = {self.spec.address(old): spec.address(new) for old, new in names.items()}
+        others, known = [*map(self.spec.address, theirs)], names | addresses
+
+        def in_place(found: re.Match[str]) -> str:
+            sign = "\\," if "\\," in found[0] else ","
+            items = found[0].split(sign)
+            if not (items[1:] and {*others} <= {*items}):
+                return sign.join(known.get(item, item) for item in items)
+            words = [known[item] for item in items if item in known]
+            last = max((at for at, one in enumerate(words, 1) if one in map(spec.address, ours)), default=0)
+            return sign.join([*words[:last], *map(spec.address, ours[len(others) :]), *words[last:]])
+
+        word = "|".join(map(re.escape, sorted({*known, *others}, key=len, reverse=True)))
+        text = re.sub(rf"(?<![A-Za-z0-9_.-])(?:{word})(?:\\?,(?:{word}))*(?![A-Za-z0-9_-]|\.\d)", in_place, text)
+        more = spec.members - self.spec.members
+        text = re.sub(
+            r"(?m)^(?=.*ovn-central)(.*replicas\W+)([1-9])", lambda one: f"{one[1]}{int(one[2]) + more}", text
+        )
+        ids = (
+            ServerId(one.database, addresses[one.address], one.begins)
+            for one in self.spec.ids
+            if one.address in addresses
+        )
+        return text, replace(spec, ids=tuple(ids))
+
+
+def installation(calls: Sequence[Call]) -> ClusterSpec:
+    """The usual cluster with the namespace, the label and the directory that the commands use."""
+    given = (call.namespace for call in calls if not call.of_any_pod)
+    spaces = Counter(namespace for namespace in given if namespace and not is_placeholder(namespace))
+    labels = [call for call in calls if call.verb in ("label", "unlabel") and call["key"] in LABELS]
+    labels.sort(key=lambda call: (LABELS.index(call["key"]), call.verb == "unlabel"))
+    label = USUAL.label
+    if labels and labels[0]["key"] != label[0]:
+        label = labels[0]["key"], labels[0]["value"]
+    found = (_DIRECTORY.fullmatch(call["dir"].rstrip("/")) for call in calls)
+    return replace(
+        USUAL,
+        namespace=spaces.most_common(1)[0][0] if spaces else USUAL.namespace,
+        label=label,
+        directory=next((one[1] or one[2] for one in found if one), USUAL.directory),
+    )
+
+
+def cluster(section: Section, example: Example, usual: ClusterSpec, text: str, *, first: bool) -> WrittenFor:
+    """The cluster that is there when the procedure ``section`` begins. ``example``: the listings and statuses of the
+    whole file, which is ``text``; they are of the time before its ``first`` procedure."""
+    told = ToldNodes.of(text)
+    pairs = {**told.nodes, **example.nodes}
+    own, kicked = target(section, example.ids)
+    shown = list(dict.fromkeys([*example.nodes.values(), *example.ids.values()]))
+    lists = [_addresses(call.listed) for call in section.calls]
+    listed = list(dict.fromkeys(address for one in lists for address in one))
+    ids = [digits for database in DATABASES for digits in _kicked(section.calls, database)]
+    given = (call["node"] or "".join(re.findall(r"<\w+@(.+)>", call["pod"])) for call in section.calls)
+    named = [name for name in dict.fromkeys(given) if not is_ip(name) and _NAME.fullmatch(name)]
+    if not (listed or kicked or ids or named or shown or told.addresses):
+        spec = replace(usual, members=_others(section) + (section.verb != "add"), spares=1)
+        node = spec.node_names()[0 if section.verb == "recover" else spec.members - (section.verb != "add")]
+        return WrittenFor(section.verb, section.line, node, spec, False)
+    new, comes = section.newcomer, ""
+    if section.verb == "replace":
+        fresh = [one for one in listed if shown and one not in shown]
+        comes = pairs.get(new) or next(iter(fresh), "") or told.about(joins=True, other=pairs.get(own) or kicked)
+    address = pairs.get(own) or kicked or _about(section, example)
+    if not address and not listed and section.verb in ("add", "remove", "replace"):
+        address = told.about(joins=section.verb == "add", other=comes)
+    known = list(listed) if listed or shown else told.addresses
+    known = [] if kicked and not listed and not told.lists and kicked not in known else known
+    if section.verb == "remove" and {*listed} < {*told.addresses} and not {*told.addresses} <= {*example.members}:
+        shown += told.addresses * bool(listed)  # a sentence names more members than any command
+    for one in shown if first or not listed else ():
+        known = known if one in known else _in_order(known, one)
+    known = [one for one in known if one != comes]
+    members, address = _members(section, known, address, told=bool(listed or (told.lists and not shown)))
+    spares = [address] if section.verb == "add" else [comes or free(members)] if section.verb == "replace" else []
+    names = {at: name for name, at in pairs.items() if at in (*members, *spares) or name in (*named, *example.nodes)}
+    names |= {spares[0]: new} if new in named and spares else {}
+    names = _names(own, named, address, members, names)
+    strangers = [(name, one) for one, name in names.items() if one not in (*members, *spares)]
+    spec = replace(
+        usual,
+        members=len(members),
+        spares=len(spares) + len(strangers),
+        nodes=(*((names.get(one, _called(one)), one) for one in (*members, *spares)), *strangers),
+        ids=_ids(section, address, members, example),
+    )
+    literal = section.verb == "replace" or (not example.nodes and bool(listed or kicked or ids))
+    return WrittenFor(section.verb, section.line, names.get(address, _called(address)), spec, literal, bool(own))
+
+
+def _others(section: Section) -> int:
+    """How many members there are beside the node that a procedure is about."""
+    scaled = _replicas(section)
+    if scaled is None:
+        return USUAL.members if section.verb == "add" else OTHERS
+    return min(MOST, max(1, scaled - (section.verb != "remove")))
+
+
+def _addresses(value: str) -> tuple[str, ...]:
+    return tuple(item for item in split_list(value) if is_ip(item))
+
+
+def _about(section: Section, example: Example) -> str:
+    """The address of the node that the procedure is about, from what changes between its lists; "" if that is open."""
+    lists = [call for call in section.calls if call.listed]
+    central = [_addresses(call.listed) for call in [one for one in lists if one["variable"] != "OVN_DB_IPS"] or lists]
+    if not central or not central[-1]:
+        return ""
+    last, scaled = central[-1], _replicas(section)
+    known = [one for one in dict.fromkeys([*example.members, *example.ids.values()]) if one not in last]
+    if section.verb != "add":
+        if section.verb in ("remove", "replace") and len(known) == 1:
+            return known[0]
+        return last[-1] if section.verb == "remove" and scaled is not None and len(last) == scaled + 1 else ""
+    awaited = [call["id"] for call in section.calls if call.verb == "joined" and call["id"] in last]
+    before = set(central[0]) if len(central) > 1 else set()
+    new = [address for address in last if before and address not in before]
+    if scaled is not None and len(last) == scaled - 1 and not awaited:
+        return ""
+    return next(iter([*awaited, *new]), last[-1])
+
+
+def _replicas(section: Section) -> int | None:
+    """How many ovn-central is scaled to at the end."""
+    counts = [call["count"] for call in section.calls if call.verb == "scale" and call["name"] == "ovn-central"]
+    return int(counts[-1]) if counts and counts[-1].isdigit() and int(counts[-1]) else None
+
+
+def _members(section: Section, known: Sequence[str], address: str, *, told: bool) -> tuple[list[str], str]:
+    """Who is a member before, in the order of NODE_IPS as far as that is known, and the ``address`` of the node that
+    the procedure is about. ``told``: by lists that are set, so that whoever leaves is not among them."""
+    found = [one for one in known if section.verb != "add" or one != address]
+    if not found or found == [address]:
+        others = _others(section) + (section.verb == "recover" and not address)
+        found = list(replace(USUAL, members=others).addresses())
+        if address:  # the addresses before it, or after it if there are not enough
+            at = ipaddress.ip_address(address)
+            first = -others if int(at) % 256 > others else 1
+            found = [str(at + step) for step in range(first, first + others)]
+    if section.verb == "add":
+        return found, address or free([*known, *found])
+    while told and section.verb == "remove" and len(found) - (address in found) < (_replicas(section) or 0):
+        found = _in_order(found, free([*found, address] if address else found))  # a list that lacks a member
+    if not address and (known or section.verb == "recover") and (not told or section.verb not in ("remove", "replace")):
+        return found, found[0 if section.verb == "recover" else -1]  # the first of NODE_IPS founds the new cluster
+    address = address or free(found)
+    return (found if address in found else _in_order(found, address)), address
+
+
+def _in_order(addresses: Sequence[str], new: str) -> list[str]:
+    """``addresses`` with ``new`` before the first one that is greater, if they are in the order of their numbers."""
+    numbers = [_number(address) for address in addresses]
+    if numbers != sorted(numbers):
+        return [*addresses, new]
+    return sorted([*addresses, new], key=_number)
+
+
+def _number(address: str) -> tuple[int, int]:
+    found = ipaddress.ip_address(address)
+    return found.version, int(found)
+
+
+def free(taken: Sequence[str]) -> str:
+    """An address that nobody has: the first gap between ``taken``, else the next one."""
+    return next(_free(taken)) if taken else USUAL.addresses()[0]
+
+
+def _free(taken: Sequence[str]) -> Iterator[str]:
+    """Addresses that are not ``taken``: gaps first."""
+    found = sorted({ipaddress.ip_address(address) for address in taken}, key=lambda one: (one.version, int(one)))
+    yield from (str(one + 1) for one, after in pairwise(found) if int(after) - int(one) == 2)
+    yield from (str(found[-1] + more) for more in count(1))
+
+
+def _called(address: str) -> str:
+    """The name of a node that has none in the file."""
+    return address.replace(":", "-").strip("-")
+
+
+def _names(
+    own: str, named: Sequence[str], address: str, members: Sequence[str], found: dict[str, str]
+) -> dict[str, str]:
+    """Names by addresses, beginning with ``found``. A node that is named without an address gets the address of a
+    member without a name, in order."""
+    if own:
+        found[address] = own
+    if {*found.values(), *named} <= set(_EXAMPLE.values()):  # it may be the documentation's cluster
+        others = {at: name for at, name in _EXAMPLE.items() if name not in (*found.values(), *named)}
+        found = {**{at: others[at] for at in (*members, address) if at in others}, **found}
+    unused = [one for one in members if one not in found and one != address]
+    others_free, known = _free([*members, *found, address]), {*found.values()}
+    for name in named:
+        if name not in known:
+            found[unused.pop(0) if unused else next(others_free)] = name
+            known.add(name)
+    return found
+
+
+def _ids(section: Section, address: str, members: Sequence[str], example: Example) -> tuple[ServerId, ...]:
+    """The members' server ids, as a status in the file shows them. An id that is kicked and not shown is the leaver's;
+    a second such id is another member's."""
+    found: list[ServerId] = []
+    for database in DATABASES:
+        shown = {at: digits for (of, digits), at in reversed(example.ids.items()) if of is database}
+        kicked = _kicked(section.calls, database)
+        shown |= {at: digits for digits in kicked if (at := example.ids.get((database, digits[:4]))) is not None}
+        others = [one for one in (address, *members) if one not in shown]
+        elsewhere = {digits for (of, digits) in example.ids if of is not database}
+        elsewhere |= {one.begins[:4] for one in found}
+        for digits in kicked:
+            if (database, digits[:4]) not in example.ids and digits[:4] not in elsewhere and others:
+                shown[others.pop(0)] = digits
+        found += [ServerId(database, at, digits) for at, digits in shown.items() if at in members]
+    return tuple(found)
+
+
+def _kicked(calls: Iterable[Call], database: Database) -> list[str]:
+    """Ids that are kicked from ``database``, each once."""
+    named = (call["id"].lower() for call in calls if call.verb == "kick" and call["db"] == database.value)
+    return [one for one in dict.fromkeys(named) if re.fullmatch(r"[0-9a-f]{1,8}(-[0-9a-f-]{0,27})?", one)]

@@ -1,0 +1,247 @@
+"""The ``ovnswap`` command: subcommands, and how everything that can go wrong ends."""
+
+from __future__ import annotations
+
+import contextlib
+import gc
+import importlib
+import re
+import shlex
+import sys
+import time
+import traceback
+from collections.abc import Sequence
+from difflib import get_close_matches
+from pathlib import Path
+from typing import Any, NoReturn
+
+import click
+
+from harness import __version__
+from harness.cli.interrupts import BEGAN, stoppable
+from harness.cli.output import say
+from harness.cli.suggestions import TYPED, completed
+from harness.errors import ExitCode, OvnswapError, WaitTimeout
+from harness.util.signals import held
+
+BUG = 70
+"""Exit code for what should not happen: a defect of ovnswap (EX_SOFTWARE of sysexits.h)."""
+
+_CHOICE = "\n\t"
+"""What click puts before each choice of a missing argument."""
+
+GROUPS = {
+    "Look at a cluster": {
+        "collect": "Print a script that reads a cluster, for ovnswap to read.",
+        "status": "Show both databases, every node, and what does not fit together.",
+        "explain": "Say what a finding means, and what to do about it.",
+    },
+    "Plan a change, and try it": {
+        "plan": "Print the steps that take a node out, bring one in, or do both.",
+        "check": "Say whether a change may begin: cluster, permissions, lock, rehearsal.",
+        "rehearse": "Try a procedure with everything that may go wrong.",
+    },
+    "Carry it out": {
+        "apply": "Carry out a procedure, and judge the end.",
+        "guide": "Go through a procedure step by step, beside whoever types it.",
+        "resume": "Go on with a run that was cut off.",
+        "abort": "Stop a run where the cluster may be left, or undo it.",
+        "verify": "Say whether a cluster is as the last run was to leave it.",
+        "history": "Show the last runs, and a report of one.",
+        "lock": "See, or take back, the lock that a run holds on a cluster.",
+    },
+    "Check runbooks and scripts": {
+        "lint": "Say what is wrong with a runbook, line by line.",
+        "gate": "Pass or fail procedures and runbooks, for CI.",
+        "init": "Write a first scenario and a workflow for the gate into a repository.",
+    },
+    "Practise": {"lab": "Practise on a simulated cluster, with your own kubectl."},
+    "Set up the shell": {"completion": "Print the completion for bash, zsh or fish."},
+}
+"""The subcommands by what somebody wants, each with its line in ``ovnswap -h``."""
+
+COMMANDS = tuple(name for group in GROUPS.values() for name in group)
+"""The command NAME is the function ``NAME`` of
+``harness.cli.commands.NAME``, which is imported only when NAME is used: a command starts without the code of the
+others."""
+
+
+VERBS = ("remove", "add", "replace", "repair", "readdress", "restore", "recover")
+"""What ``plan`` and ``apply`` do, and people type without them."""
+
+MEANT = {
+    "plan remove NODE": ("remove-node", "delete", "drain", "kick", "rm"),
+    "plan add NODE": ("add-node", "join"),
+    "plan replace OLD --with NEW": ("replace-node", "swap", "migrate", "move"),
+    "abort --back": ("undo", "rollback", "revert"),
+    "resume": ("continue",),
+    "status": ("get", "describe", "health", "list", "show"),
+}
+"""The commands that do what other tools have these words for."""
+
+
+class Application(click.Group):
+    """Ends with the exit codes of :class:`harness.errors.ExitCode`, and says why in one line."""
+
+    def list_commands(self, ctx: click.Context) -> list[str]:
+        return sorted({*COMMANDS, *self.commands})
+
+    def get_command(self, ctx: click.Context, cmd_name: str) -> click.Command | None:
+        """The subcommand, imported on its first use (as "Lazily Loading Subcommands" in click's documentation)."""
+        if cmd_name in COMMANDS and cmd_name not in self.commands:
+            with held():
+                module = importlib.import_module(f"harness.cli.commands.{cmd_name}")
+            self.add_command(getattr(module, cmd_name), cmd_name)
+        return super().get_command(ctx, cmd_name)
+
+    def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
+        ctx.meta[TYPED] = tuple(args)
+        # What people know from kubectl and helm: `help plan`, `version`, --dry-run without a value.
+        if args[:1] == ["help"]:
+            return super().parse_args(ctx, [*args[1:], "--help"])
+        words = [
+            "--dry-run=server" if word == "--dry-run" and after not in ("server", "client", "none") else word
+            for word, after in zip(args, [*args[1:], ""], strict=False)
+        ]
+        return super().parse_args(ctx, ["--version"] if args == ["version"] else words)
+
+    def resolve_command(
+        self, ctx: click.Context, args: list[str]
+    ) -> tuple[str | None, click.Command | None, list[str]]:
+        """A verb alone is answered with the commands that may have been meant."""
+        if args[0] in VERBS:
+            typed = shlex.join(args)
+            seen = f"{args[0]} alone says neither to plan it nor to do it"
+            then = f"`ovnswap apply {typed}` carries them out: in a lab, or with --backend kube on your cluster"
+            ctx.fail(f"{seen}: `ovnswap plan {typed}` prints the steps, {then}")
+        if args[0] not in COMMANDS:
+            names = [f"ovnswap {typed}" for typed, words in MEANT.items() if args[0] in words]
+            meant = "".join(f" Did you mean {name!r}?" for name in names or get_close_matches(args[0], COMMANDS, 1))
+            file = f" `ovnswap status {shlex.quote(args[0])}` reads that file." if Path(args[0]).exists() else ""
+            ctx.fail(f"No such command {args[0]!r}.{file or meant}")
+        return super().resolve_command(ctx, args)
+
+    def invoke(self, ctx: click.Context) -> Any:
+        """Time budgets count from here: a busy machine takes seconds to import a command."""
+        ctx.meta[BEGAN] = time.monotonic()
+        try:
+            return super().invoke(ctx)
+        except OvnswapError as error:  # it is printed when nobody knows any more which cluster it was
+            error.seen, error.why, error.todo = map(completed, (error.seen, error.why, error.todo))
+            raise
+
+    def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
+        """The list of subcommands, without importing them."""
+        for title, commands in GROUPS.items():
+            with formatter.section(title):
+                formatter.write_dl(list(commands.items()), col_max=12)
+
+    def main(  # type: ignore[override]
+        self, args: Sequence[str] | None = None, prog_name: str | None = None, **extra: Any
+    ) -> NoReturn:
+        """Run the command line ``args`` and exit. Nothing is raised but SystemExit."""
+        extra["standalone_mode"] = False
+        try:
+            with stoppable():
+                code = super().main(args, prog_name or _called(), **extra)
+        except BaseException as error:
+            code = _ended(error)
+        sys.exit(code if isinstance(code, int) else ExitCode.OK)
+
+
+def _called() -> str:
+    """How the command is typed: kubectl runs its plugin ``kubectl-ovnswap``."""
+    return "kubectl ovnswap" if Path(sys.argv[0]).name.startswith("kubectl-ovnswap") else "ovnswap"
+
+
+def _ended(error: BaseException) -> int:
+    """Say in one line what happened; returns the exit code."""
+    match error:
+        case OvnswapError():
+            if error.__cause__ is not None:
+                _show_traceback(error.__cause__)
+            kinds = {ExitCode.REFUSED: "refused, nothing was changed: ", ExitCode.NEEDS_ATTENTION: "needs attention: "}
+            say(f"ovnswap: {kinds.get(error.exit_code, '')}{error}")
+            return int(error.exit_code)
+        case click.exceptions.Exit():
+            return error.exit_code
+        case click.UsageError() if type(error).__name__ == "NoArgsIsHelpError":  # click 8.2 and later
+            with contextlib.suppress(OSError):
+                click.echo(error.format_message(), err=True)
+            return ExitCode.USAGE
+        case click.ClickException():
+            say(f"ovnswap: {error.format_message().replace(_CHOICE, ' ')}{_help(error)}")
+            return ExitCode.USAGE
+        case KeyboardInterrupt() | click.Abort() | EOFError():
+            say("ovnswap: interrupted; what this command made is removed")
+            return ExitCode.INTERRUPTED
+        case SystemExit():
+            return error.code if isinstance(error.code, int) else ExitCode.FAILED
+        case MemoryError():
+            _show_traceback(error)
+            say("ovnswap: there is too little memory for this -> end other programs, or work on another machine")
+            return ExitCode.FAILED
+        case WaitTimeout() | OSError():
+            if not isinstance(error, WaitTimeout):
+                _show_traceback(error)
+            say(f"ovnswap: {error}")
+            return ExitCode.FAILED
+        case _:
+            _show_traceback(error)
+            hint = "" if _wants_debug else "; ovnswap --debug shows where"
+            say(f"ovnswap: {type(error).__name__}: {error}: this is a bug, please report it{hint}")
+            return BUG
+
+
+def _show_traceback(error: BaseException) -> None:
+    if _wants_debug:
+        with contextlib.suppress(OSError):
+            traceback.print_exception(error)
+
+
+def _help(error: click.ClickException) -> str:
+    context = getattr(error, "ctx", None)
+    extra = re.search(r"unexpected extra argument \((\S+)\)", error.format_message())
+    file = f" -> ovnswap status {extra[1]} reads that file" if extra is not None and Path(extra[1]).is_file() else ""
+    if named := re.search(r"'--output': '([\w./-]+\.\w+)' is not", error.format_message()):
+        file = f" -> -f {named[1]} writes that file"
+    return f"{file} (see {context.command_path} -h)" if context is not None else file
+
+
+_wants_debug = False
+
+
+def _debug(_context: click.Context, _parameter: click.Parameter, value: bool) -> bool:
+    global _wants_debug
+    _wants_debug = value
+    return value
+
+
+@click.group(cls=Application, context_settings={"help_option_names": ["-h", "--help"], "auto_envvar_prefix": "OVNSWAP"})
+@click.version_option(__version__, prog_name="ovnswap", message="%(prog)s %(version)s")
+@click.option("--debug", is_flag=True, callback=_debug, expose_value=False, help="Show where a bug comes from.")
+def cli() -> None:
+    """Replace, add or remove a Kube-OVN ovn-central node without losing the OVN databases.
+
+    \b
+    ovnswap status cluster.txt
+    ovnswap plan replace master2 --with master4 cluster.txt
+
+    Data goes to stdout, progress to stderr. Common options have an environment variable, such as OVNSWAP_BACKEND.
+
+    Exit codes: 0 done, 1 failed, 2 bad input, 3 refused (nothing changed), 4 stopped at a safe point,
+    5 stopped and needs attention, 6 locked, 7 outcome unknown, 8 plan stale, 70 a bug, 130 interrupted.
+    """
+
+
+def main() -> NoReturn:
+    """The entry point of the ``ovnswap`` command."""
+    gc.set_threshold(30_000)  # with Python's 700, garbage collection takes a tenth of a command's start
+    cli.main()
+
+
+def complete_for_kubectl() -> NoReturn:
+    """The entry point of ``kubectl_complete-ovnswap``."""
+    from harness.cli.commands.completion import complete_for_kubectl
+
+    complete_for_kubectl(cli)

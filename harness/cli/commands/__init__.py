@@ -1,0 +1,1 @@
+"""The subcommands of ``ovnswap``; :mod:`harness.cli.app` puts them together."""

@@ -1,0 +1,594 @@
+"""``ovnswap gate``: a verdict on runbooks and procedures, before anybody tries them on a cluster."""
+
+from __future__ import annotations
+
+import os
+import re
+import time
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass, replace
+from pathlib import Path
+
+import click
+
+from harness.addons.gate import comparison as compare
+from harness.addons.gate import corpus_stage
+from harness.addons.gate import engine as judge
+from harness.addons.gate.cluster_matrix import IN_USE, PROFILES, USUAL
+from harness.addons.gate.engine import Settings
+from harness.addons.gate.mutation import scoring
+from harness.addons.gate.mutation.runs import MutantResult
+from harness.addons.gate.report.github import SUMMARY_LIMIT, about_program, annotated, summary
+from harness.addons.gate.report.junit import junit
+from harness.addons.gate.report.mutants import mutants_data, mutants_lines
+from harness.addons.gate.report.page import gate_page
+from harness.addons.gate.report.text import gate_data, gate_lines, overall
+from harness.addons.gate.result import FAILED, NOTHING, PASSED, GateResult
+from harness.addons.gate.subject import VERBS, Subject, by_name, of_file, of_function, of_saved_plan, ours
+from harness.addons.gate.unreadable_export import reject_unreadable_export
+from harness.addons.pasted.collect import is_cluster_file
+from harness.addons.runbooks import reader as runbook
+from harness.addons.runbooks.formats.exported_plans import is_export
+from harness.addons.runbooks.formats.source_file import NotARunbook
+from harness.cli.inputs import programs
+from harness.cli.inputs.changed_files import check_not_procedure_module, list_affected
+from harness.cli.inputs.files import TextFiles, name_of, saved_plan
+from harness.cli.inputs.programs import Program, check_alone, is_saved_plan, read_bytes, read_file, say_left_out
+from harness.cli.options.budget import at_least_option, enough, seconds_of
+from harness.cli.options.common import DIRECTORY, FILE, PATH, details_option, from_option, output_options, shared_option
+from harness.cli.options.procedure import check_not_file_reference
+from harness.cli.options.run import state_directory
+from harness.cli.options.values import ClusterOptions, Options, versions_of
+from harness.cli.output import TELL_EVERY, check_writable, latest, make_directory, put, say, write
+from harness.cluster import Versions
+from harness.cluster.spec import ClusterSpec
+from harness.errors import BadInput, ExitCode, reading
+from harness.procedures.plan import is_python_procedure, load
+from harness.procedures.python_procedure import PythonProcedure
+from harness.rehearsal.verdict import Verdict
+from harness.report import json_data as data
+from harness.report.page import render
+from harness.util.signals import stopping
+
+BUDGET, FOR_MUTANTS = "60s", "90s"
+CODES = {PASSED: ExitCode.OK, FAILED: ExitCode.FAILED, NOTHING: ExitCode.INCONCLUSIVE}
+
+
+@dataclass(frozen=True, slots=True)
+class GateOptions(Options):
+    """What is tried, on which clusters, and where the result goes."""
+
+    base: str | None
+    node: str
+    verb: str | None
+    members: int | None
+    froms: tuple[str, ...]
+    kubernetes: str | None
+    kube_ovn: str | None
+    ovs: str | None
+    time_budget: str | None
+    at_least: str | None
+    runs: int | None
+    jobs: int | None
+    replays: int
+    time_scale: float
+    corpus: Path | None
+    mutants: bool
+    as_is: bool
+    controller: str | None
+    manifests: Path | None
+    fault: str | None
+    strict: bool
+    sandbox: bool
+    report: Path | None
+    job_summary: Path | None
+    form: str
+    path: Path | None
+    details: bool
+    arguments: tuple[str, ...] = ()
+    """What stands behind ``--``."""
+    profiles: tuple[Versions, ...] = ()
+    """The releases that are tried."""
+
+    @property
+    def cluster(self) -> ClusterOptions:
+        return ClusterOptions(
+            kubernetes=self.kubernetes, kube_ovn=self.kube_ovn, ovs=self.ovs, time_scale=self.time_scale
+        )
+
+    def budget(self, usual: str = "all") -> float | None:
+        """The seconds of ``--time-budget``; None for all."""
+        asked = self.time_budget or usual
+        return None if asked == "all" else seconds_of(asked)
+
+    def check_without(self, mode: str, *names: str) -> None:
+        """Raises :class:`BadInput` if one of the options ``names`` is given, which have no effect with ``mode``."""
+        if stray := next((name for name in names if getattr(self, name)), None):
+            todo = "leave --as-is out" if mode == "--as-is" else "leave it out"
+            raise BadInput(f"--{stray.replace('_', '-')} has no effect with {mode}", todo=todo)
+
+
+@click.command(cls=programs.RunsPrograms)
+@click.argument("subjects", metavar="RUNBOOK|PLAN|PROCEDURE... [-- ARGUMENT...]", nargs=-1)
+@click.option("--against", "base", metavar="BASE", help="Compare with this runbook or procedure; worse is a failure.")
+@click.option("--node", default="", metavar="NAME", help="The node of a runbook that is written for one cluster.")
+@click.option(
+    "--verb",
+    type=click.Choice(("remove", "add", "replace", "repair", "recover", "all")),
+    help="Only this procedure; all: each of a file that has two. For MODULE:FUNCTION, the verb that it implements.",
+)
+@click.option("--members", type=click.IntRange(1, 9), help="Only this size; otherwise 3 and 5 (add: 2 and 4 before).")
+@from_option
+@shared_option("--kubernetes", metavar="1.20", help="Only this release of Kubernetes; otherwise four, 1.36 first.")
+@shared_option(
+    "--kube-ovn", metavar="v1.13.15", help="Only this release of Kube-OVN; otherwise one of each start script."
+)
+@shared_option("--ovs", metavar="3.1", help="Only this release of OVS; otherwise 3.1, 3.5 and newest.")
+@click.option(
+    "--time-budget",
+    metavar="60s|all",
+    help=f"For each subject, on sim.  [default: {BUDGET}, with --mutants {FOR_MUTANTS}, with --runs all]",
+)
+@at_least_option
+@click.option(
+    "--runs", type=click.IntRange(1), metavar="N", help="At most so many for each subject, the same each time."
+)
+@click.option("--jobs", type=click.IntRange(1, 256), help="Processes.  [default: one for each processor]")
+@click.option("--replays", type=click.IntRange(0, 99), default=1, show_default=True, help="Stories run on ovsdb, too.")
+@click.option("--time-scale", type=click.FloatRange(0.01, 10), default=0.1, show_default=True, help="Of the replays.")
+@click.option(
+    "--corpus",
+    type=PATH,
+    metavar="DIR",
+    help="Known failures whose situations are tried.  [default: scenarios/corpus, else ovnswap's own]",
+)
+@click.option("--mutants", is_flag=True, help="Measure the gate instead: how many mutants of each it finds.")
+@click.option("--as-is", is_flag=True, help="Do not read the scripts but run them, in a sandbox (docs/runbooks.md).")
+@click.option(
+    "--controller",
+    metavar="COMMAND",
+    help="Judge a program that changes the members by itself, while machines come, go and fail (docs/controllers.md). "
+    "Arguments are then events (`ovnswap lab event`); all of them without any.",
+)
+@click.option(
+    "--manifests",
+    type=click.Path(exists=True, path_type=Path),
+    metavar="PATH",
+    help="With --controller: apply these objects first; it gets the rights, variables and files of its pod there.",
+)
+@click.option("--fault", metavar="NAME@CHANGE|none", help="With --controller: only this fault, as a report names it.")
+@click.option("--strict", is_flag=True, help="Warnings of lint fail as errors do.")
+@click.option("--sandbox", is_flag=True, help="End with 2 if there is no sandbox, in place of only reading programs.")
+@click.option(
+    "--report",
+    type=DIRECTORY,
+    metavar="DIR",
+    help="Write gate.txt, .html and .json, junit.xml and summary.md there; DIR is made if it is missing.",
+)
+@click.option(
+    "--summary",
+    "job_summary",
+    type=FILE,
+    envvar="GITHUB_STEP_SUMMARY",
+    metavar="FILE",
+    help="Append the summary of a GitHub job (GITHUB_STEP_SUMMARY names it there).",
+)
+@click.option(
+    "--list-affected",
+    "search_root",
+    type=click.Path(path_type=Path),
+    metavar="DIR",
+    help="Run nothing. Treat the arguments as changed files, and print what must be gated, one per line. This includes "
+    "the Python procedures below DIR that import them.",
+)
+@output_options("text", "json", "junit", "github")
+@details_option
+@click.pass_context
+def gate(context: click.Context, /, subjects: tuple[str, ...], search_root: Path | None, **_: object) -> None:
+    """Check whether each RUNBOOK, saved PLAN or PROCEDURE is safe to use.
+
+    PROCEDURE is guarded, documented, one of their verbs (guarded:remove), or your own Python function as
+    package.module:function. The function is imported from the current directory and runs without a sandbox.
+
+    Each is read by lint, then run in the simulator on clusters of several sizes, releases and parts of the node:
+    without a fault, in the situations of known failures, with drawn schedules, with every fault at every place, and
+    with two, until the time budget is used up. The worst story is run again on real ovsdb-server processes.
+
+    Pages and shell scripts are played as they stand, with ARGUMENT, on clusters that have the nodes which they name.
+    Playbooks, Makefiles and Python programs run in a sandbox (bubblewrap); without one they are only read.
+
+    With --mutants, one mistake at a time is put into each, and the gate has to find it (--runs N takes a sample of N
+    mutants). Exit code 1 below 95 % of the mutants that are not equivalent.
+
+    Exit codes: 0 passed, as far as the time budget went, 1 failed (a lint error, a run that ends badly, or worse than
+    BASE), 2 bad input, 7 too little was tried to say anything, or less than --at-least demands, 130 interrupted.
+    """
+    asked = GateOptions.of(context.params | {"form": context.params["form"] or "text"})
+    check_writable(asked.path)
+    if not subjects and asked.controller is None:
+        raise click.MissingParameter(ctx=context, param=context.command.params[0])
+    if search_root is not None:
+        if affected := list_affected(subjects, search_root):
+            write("\n".join(affected), asked.path)
+        return
+    subjects, last = _told_apart(subjects, needed=asked.controller is None)
+    is_kept = asked.mutants or any(Path(name).is_file() and _is_generated(read_bytes(name)) for name in subjects)
+    profiles = tuple({versions_of(asked.cluster, row): 0 for row in (PROFILES if is_kept else IN_USE)})
+    asked = replace(asked, froms=(*asked.froms, *last), arguments=context.meta[programs.ARGUMENTS], profiles=profiles)
+    if asked.controller is not None:
+        context.exit(_run_controller(asked.controller, subjects, asked))
+    if asked.fault:
+        raise BadInput("--fault has no effect without --controller", todo="leave it out")
+    if asked.as_is:
+        context.exit(_run_as_is(subjects, asked))
+    make_directory(asked.report)
+    directory = asked.corpus or corpus_stage.beside()
+    settings = Settings(
+        # A number of runs is the same work each time only if a busy machine can't cut it short.
+        budget=asked.budget(FOR_MUTANTS if asked.mutants else "all" if asked.runs else BUDGET),
+        runs=asked.runs,
+        jobs=asked.jobs or os.cpu_count() or 1,
+        profiles=profiles,
+        corpus=corpus_stage.read(directory) if directory is not None else (),
+        replays=asked.replays,
+        time_scale=asked.time_scale,
+        strict=asked.strict,
+    )
+    if (home := _home(asked)) is not None:
+        settings = replace(settings, profiles=(home.versions,))
+    if asked.mutants:
+        context.exit(measured(subjects, asked, settings))
+    given = [_given(name, asked, home) for name in subjects]
+    old = _given(asked.base, replace(asked, verb=asked.verb or "all"), home) if asked.base is not None else None
+    if old is not None and old.rejected is not None:
+        raise BadInput(f"cannot compare with {asked.base}", why=old.rejected.only_read, todo="use another --against")
+    found: list[GateResult] = []
+    with stopping() as stop:
+        settings = replace(settings, stopped=stop)
+        for one in given:
+            found += one.judged(settings if home or asked.kube_ovn else one.on_its_release(settings))
+            if stop.heard:
+                break
+        if old is not None and not stop.heard:
+            _compare(found, old, settings)
+    for result in found:
+        result.at_least = asked.at_least
+    _keep(found, [], asked)
+    write(_rendered(found, [], asked.form, details=asked.details), asked.path, folds=asked.form == "text")
+    context.exit(ExitCode.INTERRUPTED if stop.heard else CODES[overall(found)])
+
+
+def _is_generated(content: bytes) -> bool:
+    """Return whether ``ovnswap plan`` wrote the file, in any format."""
+    return is_export(content) or is_saved_plan(content)
+
+
+@dataclass(frozen=True, slots=True)
+class _Given:
+    """One argument of the gate: its procedures as far as they can be read (``unread``: why not), and its ``program``,
+    if it can be run here as a whole."""
+
+    subjects: Sequence[Subject]
+    program: Subject | None = None
+    unread: BadInput | None = None
+    rejected: GateResult | None = None
+    """The verdict for an export that cannot be run, because an edit is not understood."""
+
+    def on_its_release(self, settings: Settings) -> Settings:
+        """``settings`` with the release of Kube-OVN that the file names, if it names just one."""
+        if self.rejected is not None:
+            return settings
+        text = (self.program or self.subjects[0]).data.decode(errors="replace")
+        named = {
+            *re.findall(r"(?i)kube-ovn[ :：版本]+v?(1\.\d\d\.\d{1,3})(?!\d)", re.sub(r"\S+/kube-ovn:\S+", "", text))
+        }
+        if len(named) != 1 or "<!-- ovnswap plan" in text or any(one.stored for one in self.subjects):
+            return settings
+        release = f"v{named.pop()}"
+        say(f"on: Kube-OVN {release}, as the file says; --kube-ovn names another release")
+        return replace(settings, profiles=tuple({replace(one, kube_ovn=release): 0 for one in settings.profiles}))
+
+    def judged(self, settings: Settings) -> list[GateResult]:
+        """Raises :class:`BadInput` for what can be neither run nor read."""
+        if self.rejected is not None:
+            return [self.rejected]
+        if self.program is not None:
+            try:
+                ran = _gate(self.program, settings)
+            except BadInput as error:
+                if self.unread is not None:
+                    raise error if programs.is_program(self.program.file) else self.unread from error
+            else:
+                only_stops = {story.verdict for story in ran.stories} == {Verdict.REFUSED}  # the lab is healthy
+                if not self.subjects or not only_stops:
+                    return [ran]
+        found = []
+        for subject in self.subjects:
+            try:
+                found.append(_gate(subject, settings))
+            except BadInput as error:
+                if subject.is_plan:
+                    raise
+                no_runs = judge.StageRuns((), settings, lambda *_: None, settings.clock()).result(subject, "")
+                findings = tuple(subject.findings(subject.shapes(settings.profiles)[0]))
+                found.append(replace(no_runs, findings=findings, only_read=str(error)))
+        return found
+
+
+def _given(name: str, asked: GateOptions, home: ClusterSpec | None) -> _Given:
+    """Programs are run, and pages that can't be read are typed. Raises :class:`BadInput` for what is no runbook, and
+    for what can be neither read nor run."""
+    if Path(name).is_file() and is_saved_plan(read_bytes(name)):  # A YAML plan must not be run as a playbook.
+        return _Given(_subjects(name, asked, home))
+    check_not_procedure_module(name)
+    if Path(name).is_file() and is_export(content := read_bytes(name)):  # Its steps are run, even if it is a script.
+        with reading(name):
+            rejected = reject_unreadable_export(content, name)
+        return _Given([], rejected=rejected) if rejected else _Given(_subjects(name, asked, home))
+    runs, unread = programs.is_program(name), None
+    subjects: list[Subject] = []
+    try:
+        subjects = _subjects(name, asked, home)
+    except BadInput as error:
+        none = isinstance(error, NotARunbook) and not (runs and programs.calls_others(name))
+        is_typed = " not understood" in str(error) or runbook.AIMLESS in str(error)
+        if none or not (runs or is_typed):
+            raise
+        unread = error
+    runs = runs or any(one.typed for one in subjects)
+    data, arguments = read_file(name) if unread or runs else b"", asked.arguments
+    if asked.sandbox and (unread or runs) and (why := programs.unavailable()):
+        raise BadInput(f"{name} can't be run here", why=why, todo="leave --sandbox out: shell scripts need none")
+    why = programs.unavailable(name) if unread or runs else ""
+    why = why or programs.to_fill_in(data)
+    if unread and why:
+        raise unread
+    if why or not (runs or unread):
+        return _Given(subjects)
+    if asked.node and not arguments and re.search(rb"\$\{?1\b", data):
+        arguments = (asked.node,)
+    program = Subject.program(name, data, _where(asked, home), arguments)
+    return _Given(subjects, replace(program, froms=asked.froms), unread=unread)
+
+
+def _where(asked: GateOptions, home: ClusterSpec | None) -> ClusterSpec:
+    """The cluster on which programs run: the files', or the usual one with a spare node."""
+    return home or replace(USUAL, members=asked.members or 3, spares=1, versions=asked.profiles[0])
+
+
+def _run_as_is(subjects: Sequence[str], asked: GateOptions) -> ExitCode:
+    """``--as-is``: run the scripts without reading them first."""
+    from harness.addons.gate import script_campaign as as_is
+
+    asked.check_without("--as-is", "node", "verb", "mutants", "report")
+    if asked.form not in ("text", "json"):
+        raise BadInput(f"-o {asked.form} has no effect with --as-is", todo="leave --as-is out")
+    if missing := [name for name in subjects if not Path(name).is_file()]:
+        raise BadInput(f"there is no script {missing[0]!r}", todo="name files that bash or Python runs")
+    spec, arguments, budget = _where(asked, _home(asked)), asked.arguments, asked.budget()
+    tried: dict[str, as_is.Tried] = {}
+    for name in subjects:
+        case = as_is.case_of(Path(name), spec, None, arguments)
+        tried[name] = as_is.rehearse(as_is.Script(Path(name), arguments), case, asked.runs, budget, asked.jobs)
+        if tried[name].stopped:
+            break
+    if asked.form == "json":
+        write(data.dump({"scripts": [as_is.data(*one) for one in tried.items()]}), asked.path)
+    else:
+        write("\n".join(line for one in tried.items() for line in as_is.lines(*one)), asked.path)
+    return programs.overall(enough(one.code, one.extent, asked.at_least) for one in tried.values())
+
+
+def _run_controller(command: str, events: Sequence[str], asked: GateOptions) -> int:
+    """``--controller``: judge a program that changes the members by itself."""
+    asked.check_without("--controller", "as_is", "at_least", "mutants", "node", "strict", "verb")
+    make_directory(asked.report)
+    if why := programs.unavailable():
+        raise BadInput(f"no controller can run here: {why}")
+    from harness.addons.controllers import campaign as controllers
+    from harness.addons.controllers.single_run import Controller
+
+    controller = Controller(command, Path.cwd(), asked.manifests and asked.manifests.absolute())
+    budget, where = asked.budget(), _where(asked, _home(asked))
+    given = [
+        (name, getattr(asked, name)) for name in ("controller", "manifests", "members", "kubernetes", "kube_ovn", "ovs")
+    ]
+    given += [("from", name) for name in asked.froms]
+    options = [word for name, value in given if value for word in (f"--{name.replace('_', '-')}", str(value))]
+    logs = asked.report or state_directory() / f"gate-{time.strftime('%Y%m%d-%H%M%S')}-{os.getpid()}"
+    trial = controllers.Trial(where, asked.runs, asked.fault, budget, asked.jobs, options, logs)
+    found = controllers.gated(controller, events, trial)
+    _keep([], [found], asked)
+    write(_rendered([], [found], asked.form), asked.path)
+    return found.code
+
+
+def _told_apart(names: Sequence[str], *, needed: bool = True) -> tuple[tuple[str, ...], tuple[str, ...]]:
+    """(runbooks and procedures, files of a cluster): like other commands, the gate takes both as arguments."""
+    files = tuple(name for name in names if _tells_of_cluster(name, first=needed and name == names[0]))
+    subjects = tuple(name for name in names if name not in files)
+    if not subjects and needed:
+        raise BadInput(f"{files[0]} tells of a cluster, not what to do there", todo=f"ovnswap gate RUNBOOK {files[0]}")
+    return subjects, files
+
+
+def _tells_of_cluster(name: str, *, first: bool) -> bool:
+    """Whether ``name`` is a cluster's file. Unless it is the ``first`` argument, a directory of texts or the output of
+    kubectl counts, too."""
+    if not Path(name).is_file():
+        return not first and Path(name).is_dir() and not by_name(name)
+    content = read_bytes(name)
+    if is_cluster_file(content):
+        return True
+    if first or is_saved_plan(content) or programs.is_program(name) or Path(name).suffix in (".md", ".sh"):
+        return False
+    from harness.addons.pasted.reader import Text, gather  # most gates read no text of a cluster
+
+    try:
+        gather([Text(name, content.decode(errors="replace"))])
+        return not runbook.written_for(content, name)
+    except BadInput:
+        return False
+
+
+def _home(asked: GateOptions) -> ClusterSpec | None:
+    """The lab made from the files of ``--from``, None without any."""
+    if not asked.froms:
+        return None
+    if asked.members or asked.mutants:
+        option = "--members" if asked.members else "--mutants"
+        raise BadInput(f"{option} has no effect with --from", why="the files say who there is", todo="leave it out")
+    from harness.addons.pasted import cluster_spec as twin
+
+    found = twin.of(asked.froms, asked.cluster)
+    say(f"on: labs like the cluster of {', '.join(map(name_of, asked.froms))}")
+    if found.assumptions:
+        say(f"assumed: {'; '.join(found.assumptions)}")
+    return found.spec
+
+
+def _subjects(text: str, asked: GateOptions, home: ClusterSpec | None = None) -> list[Subject]:
+    """Return the subjects for one argument. An existing file takes precedence over a procedure of the same name.
+
+    ``home`` is the cluster to run them on, if the user described one.
+    """
+    base, froms = home or USUAL, asked.froms
+    sizes = (asked.members,) if asked.members else ()
+    verb = "" if asked.verb in (None, "all") else asked.verb
+    if by_name(text) and not Path(text).exists():
+        found = [one for one in ours(text, sizes, base, froms) if verb in ("", one.verb)]
+        if not found:
+            raise BadInput(f"{text} has no procedure to {verb} a node", todo="leave --verb out")
+        return found
+    if is_python_procedure(text) and not Path(text).exists():
+        return [of_function(PythonProcedure.from_argument(text), verb, sizes, base, froms)]
+    check_not_file_reference(text)
+    data = read_bytes(text, f", or one of ours: {', '.join(VERBS)}")
+    if is_saved_plan(data):
+        with reading(text):
+            plan = load(saved_plan(TextFiles().read(text, "")), text)
+            if verb not in ("", plan.verb):
+                raise BadInput(f"{text} has no procedure to {verb} a node", todo="remove --verb")
+            return [of_saved_plan(plan, data, text, base, froms)]
+    say_left_out(data, text)
+    if not asked.verb:
+        with reading(text):
+            check_alone(data, text, USUAL.label[0])
+    with reading(text):
+        return of_file(data, text, asked.node, asked.verb or "", sizes, base, froms)
+
+
+def measured(subjects: Sequence[str], asked: GateOptions, settings: Settings) -> ExitCode:
+    """Run ``--mutants``: how many planted mistakes the gate finds."""
+    if asked.base is not None or asked.at_least or asked.form not in ("text", "json"):
+        raise BadInput("--mutants has no --against and no --at-least, and text or json", todo="leave the others out")
+    chosen, scores = list[Subject](), list[scoring.Score]()
+    for text in subjects:  # a program is run with its mistakes, where it can be
+        if not programs.is_program(text) or is_saved_plan(read_bytes(text)):
+            chosen += _subjects(text, asked)
+        elif why := programs.unavailable(text) or programs.to_fill_in(read_file(text)):
+            say(f"read, not run: {text}: {why}")
+            chosen += _subjects(text, asked)
+        else:
+            chosen.append(Subject.program(text, read_file(text), _where(asked, None), asked.arguments))
+    with stopping() as stop:
+        for subject in chosen:
+            scores.append(_measured(subject, settings, stop))
+            if stop.heard:
+                break
+    write(data.dump(mutants_data(scores)) if asked.form == "json" else "\n".join(mutants_lines(scores)), asked.path)
+    if stop.heard:
+        return ExitCode.INTERRUPTED
+    if any(score.percent < scoring.ENOUGH for score in scores if not score.few):
+        return ExitCode.FAILED
+    return ExitCode.INCONCLUSIVE if any(score.few for score in scores) else ExitCode.OK
+
+
+def _measured(subject: Subject, settings: Settings, stopped: Callable[[], bool]) -> scoring.Score:
+    told = began = time.monotonic()
+
+    def tell(found: tuple[MutantResult, ...], there_are: int) -> None:
+        nonlocal told
+        now = time.monotonic()
+        if now - told >= TELL_EVERY:
+            told = now
+            killed = sum(fate.killed for fate in found)
+            say(f"{subject.label}: {len(found)} of {there_are} mutants, {killed} killed, {now - began:.0f} s")
+
+    say(f"mutants of {subject.label}")
+    if subject.procedure == "script":
+        from harness.addons.gate.mutation import scripts as program_mutants
+
+        return program_mutants.score(subject, replace(settings, stopped=stopped), tell)
+    return scoring.score(subject, settings, stopped, tell)
+
+
+def _gate(subject: Subject, settings: Settings) -> GateResult:
+    told = began = time.monotonic()
+    with latest(f"gating {subject.label}") as show:
+
+        def tell(stage: str, runs: int, bad: int) -> None:
+            nonlocal told
+            now = time.monotonic()
+            words = f"{subject.label}: {stage}: {runs} runs, {now - began:.0f} s, {bad} bad"
+            if show is not None:
+                show(words)
+            elif now - told >= TELL_EVERY:
+                told = now
+                say(words)
+
+        if subject.is_plan:
+            return judge.gate(subject, settings, tell)
+        from harness.addons.gate import script_stages as plays
+
+        if subject.verb == "recover":  # no step builds databases anew, so it is played as a program is
+            part = runbook.only(subject.data, subject.file, subject.verb)
+            subject = replace(subject, procedure="script", data=part, ends=0)
+        return (plays.of_program if subject.procedure == "script" else plays.of_procedure)(subject, settings, tell)
+
+
+def _compare(found: Sequence[GateResult], old: _Given, settings: Settings) -> None:
+    """Compare each result with the base's procedure of the same verb; a program with the base's program."""
+    by_verb = {subject.verb: _Given([subject]) for subject in old.subjects}
+    by_verb |= {"run": old} if old.program is not None else {}
+    for one in (result for result in found if result.stages):
+        if one.subject.verb not in by_verb:
+            raise BadInput(f"the base has no procedure to {one.subject.verb} a node", todo="name another --against")
+        (before,) = by_verb[one.subject.verb].judged(settings)
+        compare.compared(one, before)
+
+
+def _rendered(found: Sequence[GateResult], ran: Sequence[Program], form: str, *, details: bool = True) -> str:
+    match form:
+        case "json":
+            result = gate_data(found)
+            if ran:
+                code = programs.overall([CODES[overall(found)], *(one.code for one in ran)])
+                words = {code: verdict for verdict, code in CODES.items()}
+                result |= {"verdict": words.get(code, NOTHING), "programs": [dict(one.data) for one in ran]}
+            return data.dump(result)
+        case "junit":
+            return junit(found, {one.name: "\n".join(one.lines) if one.code else "" for one in ran})
+    lines = [*gate_lines(found, details=details), *(line for one in ran for line in ["", *one.lines])]
+    if form == "github":
+        lines[:0] = [*(about_program(one.name, one.lines, failed=bool(one.code)) for one in ran), *annotated(found)]
+    return "\n".join(lines if found else lines[1:] if lines[:1] == [""] else lines)
+
+
+def _keep(found: Sequence[GateResult], ran: Sequence[Program], asked: GateOptions) -> None:
+    """Write the report's files, and append to the job's summary as much as fits beside what is there."""
+    told, directory, job_summary = [line for one in ran for line in one.lines], asked.report, asked.job_summary
+    try:
+        if directory is not None:
+            for name, form in (("gate.txt", "text"), ("gate.json", "json"), ("junit.xml", "junit")):
+                put(directory / name, _rendered(found, ran, form).rstrip("\n") + "\n")
+            put(directory / "summary.md", summary(found, programs=told))
+            put(directory / "gate.html", render(gate_page(found)))
+            say(f"report written to {directory}")
+        if job_summary is not None:
+            there = job_summary.stat().st_size if job_summary.exists() else 0
+            with job_summary.open("a", encoding="utf-8") as stream:
+                stream.write(summary(found, SUMMARY_LIMIT - there, told))
+    except OSError as error:
+        where = error.filename or directory or job_summary
+        raise BadInput(f"can't write {where}: {error.strerror}", todo="name another place") from None

@@ -1,0 +1,220 @@
+"""``ovnswap guide``: a procedure step by step, beside the operator who types it."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass, replace
+from dataclasses import replace as replace_fields
+from pathlib import Path
+
+import click
+
+from harness.cli.inputs import snapshot
+from harness.cli.inputs.cluster_source import ClusterSource
+from harness.cli.options.common import files_argument, source_options, together
+from harness.cli.options.run import Run, control_options, traces_options
+from harness.cli.options.verbs import PlanGroup, add_saved, add_verbs
+from harness.cli.output import say
+from harness.cluster import ClusterView, Database, NodeFiles, nb_leader
+from harness.cluster.run_record import DONE, STOPPED, utc_now
+from harness.errors import NothingToDo, OvnswapError, PlanStale, Refused
+from harness.operations import apply as operate
+from harness.operations.apply import check_release
+from harness.operations.execution import record_of
+from harness.procedures.plan import Plan, safe_points
+from harness.procedures.remedies import plan_for
+from harness.procedures.request import Wanted
+from harness.procedures.steps import Step
+from harness.procedures.steps.command_lines import hand_over, leader_pod
+from harness.report.plan_commands import typed_lines
+from harness.report.plan_text import phases_of
+from harness.report.wording import margin, short_subject, typed_on
+from harness.runner import Runner
+from harness.util.quoting import clean
+
+Look = Callable[[], tuple[ClusterView, Callable[[str], NodeFiles]]]
+
+
+@click.group(cls=PlanGroup, subcommand_metavar="VERB|PLAN.json [ARGS]...")
+def guide() -> None:
+    """Go through a procedure step by step: what comes, why, what may fail, what to type, and whether it is done.
+
+    With --backend kube the cluster is looked at after each step, and a step may be run for you. With files
+    (ovnswap collect) you name a new one after each step. Leave with q, and type the same command again to go on:
+    anybody can, on any machine, for where you are is read from the cluster.
+    """
+
+
+_options = together(files_argument, source_options, control_options, traces_options)
+
+
+def _guide(context: click.Context, asked: Wanted, plan: Plan | None = None, **_: object) -> None:
+    how = Run.of(context)
+    source = ClusterSource.of(context)
+    source.check_named()
+    if source.is_cluster:
+        with operate.session(source.options, how) as work:
+            executor = work.executor
+            _Walk(asked, plan, lambda: (executor.view(), executor.files), work).go(how)
+        return
+    found = snapshot.look(source)
+    snapshot.say_assumptions(found)
+
+    def look() -> tuple[ClusterView, Callable[[str], NodeFiles]]:
+        files = found.files or {}
+        return found.view, lambda node: files.get(node) or NodeFiles(node, None)
+
+    def read(path: str) -> None:
+        nonlocal found
+        found = snapshot.read(replace_fields(source, files=(path,), backend=None))
+
+    _Walk(asked, plan, look, read=read).go(how)
+
+
+@dataclass
+class _Walk:
+    """``work`` is there on a real cluster, where steps can be run; ``read`` takes the name of a new file elsewhere."""
+
+    asked: Wanted
+    saved: Plan | None
+    look: Look
+    work: operate.Session | None = None
+    read: Callable[[str], None] | None = None
+
+    def go(self, how: Run) -> None:
+        """Until the last step is done, or the operator leaves."""
+        view, files = self.look()
+        uid = self.work.executor.installation.uid if self.work is not None else ""
+        bound = self.saved.bound if self.saved is not None else None
+        if bound is not None and (other := bound.differs(view, uid)):
+            raise PlanStale(other, why="it was made for another cluster", todo="make the plan anew from this one")
+        try:
+            plan = plan_for(self.asked, view, files)
+        except NothingToDo as done:
+            say(f"nothing is left to do: {done.seen}")
+            return
+        check_release(plan, view)
+        if plan.refusals:
+            first = plan.refusals[0]
+            raise Refused(f"{first.id}: {first.seen}", why=first.why, todo=first.brief)
+        with self._recorded(plan, view, how) as note:
+            for number, step in enumerate(plan.steps, 1):
+                note(number, step)
+                if not self._done(plan, number, step):
+                    return
+            note(len(plan.steps) + 1, plan.steps[-1])
+        say(f"done: {short_subject(plan)}; ovnswap verify looks at everything once more")
+
+    @contextmanager
+    def _recorded(self, plan: Plan, view: ClusterView, how: Run) -> Iterator[Callable[[int, Step], None]]:
+        """Let the cluster's lock say how far the run is, for an operator who goes on with it."""
+        if self.work is None:
+            yield lambda _number, _step: None
+            return
+        lock, record = self.work.lock, record_of(how, "kube", plan, view)
+        at: list[tuple[int, Step]] = []
+
+        def note(number: int, step: Step) -> None:
+            at.append((number, step))
+            lock.step = f"{number}/{len(plan.steps)} {step.title}"
+            if not step.read_only and lock.runs[-1:] != (record,):
+                lock.note(record)
+
+        try:
+            yield note
+        finally:
+            if lock.runs[-1:] == (record,):
+                number, step = at[-1]
+                done = number > len(plan.steps)
+                safe = done or number == 1 or safe_points(plan.steps)[number - 2]
+                words = f"{min(number, len(plan.steps))}/{len(plan.steps)} {step.title}"
+                state, said = (DONE, "") if done else (STOPPED, "the guide was left")
+                lock.note(replace_fields(record, state=state, ended=utc_now(), step=words, safe=safe, said=said))
+
+    def _done(self, plan: Plan, number: int, step: Step) -> bool:
+        """Stay at a step until it is done. False if the operator leaves."""
+        view, files = self.look()
+        if step.satisfied(view) if step.unseen else not awaited(step, view, files):
+            say(f"{number}/{len(plan.steps)} is done: {clean(step.title)}")
+            return True
+        for line in step_lines(plan, number, view):
+            say(line)
+        question = "FILE: what the cluster shows now (ovnswap collect)   s: skip   q: leave"
+        if step.unseen:
+            question = f"Enter: it is done   {'r: let it be run   ' * (self.work is not None)}q: leave"
+        elif self.work is not None:
+            question = "Enter: typed, look   r: let it be run   s: skip   q: leave"
+        while True:
+            try:
+                answer = click.prompt(question, default="", show_default=False, err=True).strip()
+            except click.Abort:  # Ctrl-C, or nobody is there to answer
+                answer = "q"
+            if answer == "q":
+                say("left here; the same command goes on from what is there")
+                return False
+            if answer == "s" or (step.unseen and not answer):
+                return True
+            try:
+                if answer == "r" and self.work is not None:
+                    Runner(self.work.executor, Plan("guided", self.asked.verb, None, None, (step,))).run()
+                elif answer and self.read is not None and Path(answer).exists():
+                    self.read(answer)
+                elif answer or self.read is not None:
+                    nor = ", nor a file" * bool(answer and self.read)
+                    say(f"{clean(answer) or 'Enter'} is none of the answers{nor}")
+                    continue
+            except OvnswapError as error:
+                say(f"that did not work: {error}")
+                continue
+            view, files = self.look()
+            waits = "" if step.unseen else awaited(step, view, files)
+            if not waits:
+                return True
+            for line in (f"not done yet: {clean(waits)}", *_nb_leader_lines(view)):
+                say(line)
+
+
+def _nb_leader_lines(view: ClusterView) -> list[str]:
+    """Return the command that moves the leadership of nb, if a starting pod would not find the current leader."""
+    if (host := nb_leader.unlisted_leader(view)) is None:
+        return []
+    problem = f"{clean(view.name_at(host))} leads nb, and a pod without {host} in NODE_IPS cannot start"
+    command = hand_over(view, leader_pod(view, Database.NB), Database.NB)
+    return [f"  FIRST:     {problem}. Transfer leadership:", f"    {clean(command)}"]
+
+
+def awaited(step: Step, view: ClusterView, files: Callable[[str], NodeFiles]) -> str:
+    """What is still missing until ``step`` is done, by the same checks as a run has; "" if nothing is."""
+    waits = step.pending(view)
+    if waits is None and not step.idle(view, files):
+        waits = step.done_when(view)
+    return waits or ""
+
+
+def step_lines(plan: Plan, number: int, view: ClusterView) -> list[str]:
+    """The step as it is to be typed now: ``view`` is the cluster just before it."""
+    step, left = plan.steps[number - 1], plan.steps[number - 1 :]
+    phases = phases_of(plan.steps)
+    phase = phases[number - 1]
+    impact = replace(plan, steps=left).forecast(view)[0]
+    worst = ", ".join(f"{name} {margin(value)}" for name, value in impact.during.items())
+    commands = typed_lines((step,), view)
+    where = typed_on(step, next(iter(commands[0]), ""))
+    begins = number == 1 or phases[number - 2] is not phase
+    lines = ["", *([f"{phase.title.upper()}: {phase.purpose}"] if begins else [])]
+    lines += [f"step {number} of {len(plan.steps)}: {clean(step.title)}"]
+    problem = step.blocked(view)
+    if problem is not None:
+        lines.append(f"  NOT YET:   {clean(problem.seen)}" + (f" ({clean(problem.why)})" if problem.why else ""))
+    lines += _nb_leader_lines(view)
+    lines += [f"  type{f' on {where}' if where else ''}:"] if commands[0] else []
+    lines += [f"    {clean(command)}" for command in commands[0]]
+    lines += [f"  done when: {clean(step.done_when(view))}", f"  meanwhile: {worst} more servers may fail"]
+    undo = step.undo(view)
+    lines += [f"  take back: {clean(undo)}"] if undo != Step.undone else []
+    return [*lines, *([] if safe_points(plan.steps)[number - 1] else ["  DO NOT STOP after it: go on at once"])]
+
+
+add_verbs(guide, _options, _guide)
+add_saved(guide, _options, _guide, "Go through a saved plan.")

@@ -1,0 +1,92 @@
+"""``ovnswap history``: the last runs, of this machine and of a cluster; a report of one, also long afterwards."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from pathlib import Path
+
+import click
+
+from harness.cli.help_text import SectionCommand
+from harness.cli.inputs import kubeconfig as cluster
+from harness.cli.options.common import FILE, cluster_options, output_options
+from harness.cli.options.run import state_directory
+from harness.cli.options.values import ClusterOptions
+from harness.cli.output import check_writable, say, write
+from harness.cluster.run_record import DONE
+from harness.errors import BadInput, reading
+from harness.operations.history import last_record, read_events
+from harness.procedures.plan import API_VERSION
+from harness.report import json_data as data
+from harness.report.page import render
+from harness.report.run_history import in_a_lab, past_lines, past_page
+from harness.report.text import columns
+from harness.report.wrapping import wrapped
+from harness.runner.journal import read
+from harness.util.quoting import clean
+
+SHOWN = 20
+"""Runs that are listed, the latest last."""
+
+HEAD = ("RUN", "STATE", "STEP", "WHAT")
+UNTOLD = {"verb": "run", "node": "of a node that its journal does not name"}
+
+
+@click.command(cls=SectionCommand)
+@click.argument("run", metavar="[RUN|JOURNAL]", required=False)
+@click.option("--report", type=FILE, metavar="FILE.html", help="Draw that run as a page, from its journal.")
+@cluster_options
+@output_options("text", "json")
+def history(run: str | None, report: Path | None, form: str | None, path: Path | None, **values: object) -> None:
+    """Show the last runs; with --context also the runs that the cluster remembers, from all machines.
+
+    With a RUN, or the path of its JOURNAL: its steps with the clock's time.
+    """
+    for written in (path, report):
+        check_writable(written)
+    if run is None:
+        if report is not None:
+            raise BadInput("--report needs a run", todo="ovnswap history RUN --report FILE.html")
+        _list(ClusterOptions.of(values), form, path)
+        return
+    journal_file = Path(run) if Path(run).is_file() or "/" in run else state_directory() / run / "journal.jsonl"
+    if not journal_file.is_file():
+        seen = f"there is no journal of run {run} on this machine"
+        raise BadInput(seen, todo="ovnswap history lists the runs; journals are where `apply` was typed")
+    with reading(str(journal_file)):
+        events, broken = read_events(journal_file)
+        if broken:
+            say(f"note: {broken} line{'s' * (broken > 1)} of {journal_file} are cut, and left out")
+        if report is not None:
+            write(render(past_page(events, journal_file)), report)
+        if form == "json":
+            write(data.dump({"apiVersion": API_VERSION, "kind": "Journal", "events": events}), path)
+        else:
+            write("\n".join(past_lines(events)), path)
+
+
+def _list(options: ClusterOptions, form: str | None, path: Path | None) -> None:
+    found = {}
+    for journal in sorted(state_directory().glob("*/journal.jsonl"), key=lambda one: one.stat().st_mtime)[-SHOWN:]:
+        with suppress(OSError, BadInput):
+            if (record := last_record(read(journal)[0], journal, UNTOLD)) is not None:
+                found[record.run_id] = record
+    if options.kube_context:
+        with cluster.opened(options) as executor:
+            found |= {one.run_id: one for one in cluster.lock_of(executor)[1]}
+    records = sorted(found.values(), key=lambda record: record.began or record.run_id)[-SHOWN:]
+    if form == "json":
+        write(data.dump({"apiVersion": API_VERSION, "kind": "Runs", "items": [r.as_dict() for r in records]}), path)
+    elif records:
+        head, *rows = columns((HEAD, *((clean(r.run_id), clean(r.state), clean(r.step) or "-", "") for r in records)))
+        lines = [head]
+        for record, row in zip(records, rows, strict=True):  # when and by whom stands below, to fit 80 columns
+            lines += wrapped(clean(record.words), row.ljust(head.index(HEAD[-1])))
+            by = f"by {record.who}@{record.host}" if record.host else ""
+            lines += ["  " + clean(", ".join(filter(None, (record.began, by, "in a lab" * in_a_lab(record.run_id)))))]
+        write("\n".join(lines), path)
+        left = [record for record in records if record.state != DONE and record.run_id.startswith("kube-")]
+        if left and not options.kube_context:
+            say("note: whether somebody has finished a run since, only the cluster knows: --context NAME")
+    else:
+        write("no run is known here; with --context NAME the cluster is asked", path)

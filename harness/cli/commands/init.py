@@ -1,0 +1,47 @@
+"""``ovnswap init``: add example scenarios and a CI workflow to a repository."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import click
+
+from harness.cli.help_text import SectionCommand
+from harness.cli.output import say
+from harness.errors import BadInput
+from harness.util.shipped import shipped
+
+SCENARIOS = ("test_replace.py", "test_remove_property.py")
+WORKFLOW = ".github/workflows/ovnswap-gate.yaml"
+
+
+@click.command(cls=SectionCommand)
+@click.argument("directory", type=click.Path(path_type=Path, file_okay=False), default=".")
+def init(directory: Path) -> None:
+    """Add example scenarios and a CI workflow to a repository.
+
+    The workflow runs the scenarios and gates changed runbooks and procedures. Existing files are never overwritten.
+    """
+    if not directory.is_dir():
+        raise BadInput(f"{directory} is not a directory", todo="pass the root directory of your repository")
+    files = {
+        **{f"scenarios/{name}": shipped(f"examples/scenarios/{name}").read_bytes() for name in SCENARIOS},
+        WORKFLOW: shipped("ci/github/gate.yaml").read_bytes(),
+        "ci/gate.sh": shipped("ci/gate.sh").read_bytes(),
+    }
+    for name, text in files.items():
+        path = directory / name
+        try:
+            path.parent.mkdir(parents=True, exist_ok=True)
+            with path.open("xb") as file:
+                file.write(text)
+            if path.suffix == ".sh":
+                path.chmod(0o755)
+        except FileExistsError:
+            say(f"already exists, not changed: {path}")
+        except OSError as error:
+            raise BadInput(f"cannot write {path}: {error.strerror or error}", todo="choose another directory") from None
+        else:
+            click.echo(f"written: {path}")
+    click.echo("next: pytest scenarios/   (needs: pip install pytest hypothesis)")
+    click.echo(f"      put your runbooks and procedures into runbooks/, and set OVNSWAP in {WORKFLOW}")

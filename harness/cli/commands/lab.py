@@ -1,0 +1,321 @@
+"""``ovnswap lab``: a simulated cluster that speaks Kubernetes' API, to practise on."""
+
+from __future__ import annotations
+
+import importlib.util
+import os
+import shlex
+import shutil
+import signal
+import subprocess
+import time
+from collections.abc import Mapping, Sequence
+from contextlib import closing, suppress
+from dataclasses import replace
+from pathlib import Path
+from typing import cast
+
+import click
+from click.core import ParameterSource
+
+from harness.cli.help_text import SectionGroup
+from harness.cli.inputs.files import TextFiles
+from harness.cli.interrupts import handled
+from harness.cli.options.common import FILE, PATH, lab_options
+from harness.cli.output import check_writable, may_redraw, progress_console, say, write
+from harness.errors import BadInput, ExitCode
+from harness.executor import LabExecutor
+from harness.util import extras
+from harness.util.signals import held
+
+COMMAND = "harness.lab.command"
+"""In the ``meta`` of click's context: what stands behind ``--``."""
+
+AGAIN = 1.0
+"""Seconds between two looks of `status --watch`."""
+
+HEEDS = 2.0
+"""Seconds in which what runs in the lab may end after a signal."""
+
+BACKENDS = ("sim", "ovsdb")
+"""The backends with a modelled Kubernetes."""
+
+NEEDS = ("aiohttp", "trustme")
+PROMPT = """[ -r ~/.bashrc ] && . ~/.bashrc
+{exports}
+PATH=$OVNSWAP_LAB/bin:$PATH
+PS1='(lab) \\w\\$ '
+"""
+
+
+class _LabGroup(SectionGroup):
+    """What stands behind ``--`` is a command to run in the lab, whatever it is called."""
+
+    def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
+        if "--" in args:
+            at = args.index("--")
+            ctx.meta[COMMAND], args = args[at + 1 :], args[:at]
+        valued = {name for one in self.params if isinstance(one, click.Option) and not one.is_flag for name in one.opts}
+        found: list[str] = []
+        for word in args:
+            before = found[-1] if found else ""
+            is_value = before in valued and (before != "--game-day" or word.isdigit())
+            if not is_value and word not in self.commands and Path(word).is_file():
+                found.append("--from")  # a file among the options
+            found.append(word)
+        return super().parse_args(ctx, found)
+
+    def resolve_command(
+        self, ctx: click.Context, args: list[str]
+    ) -> tuple[str | None, click.Command | None, list[str]]:
+        if args[0] not in self.commands:
+            ctx.fail(f"there is no file {args[0]!r}; a command to run stands behind --: ovnswap lab -- {args[0]}")
+        return super().resolve_command(ctx, args)
+
+
+@click.group(cls=_LabGroup, invoke_without_command=True, subcommand_metavar="[status|fault|event|-- COMMAND...]")
+@lab_options
+@click.option(
+    "--speed",
+    type=click.FloatRange(0.1, 100),
+    default=1.0,
+    show_default=True,
+    help="Cluster seconds in one second. `sleep` and kubectl's --timeout are of cluster time.",
+)
+@click.option(
+    "--game-day",
+    type=click.IntRange(0),
+    is_flag=False,
+    flag_value=0,
+    metavar="[SEED]",
+    help="Something will go wrong, nobody knows what, where and when. The same SEED does the same again.",
+)
+@click.option(
+    "--report",
+    type=FILE,
+    metavar="FILE.html",
+    help="Write the practice as one page there: what was typed, and what the cluster showed meanwhile.",
+)
+@click.option("--exit-code", "judged", is_flag=True, help="End with 1 if the cluster is not in order at the end.")
+@click.pass_context
+def lab(
+    context: click.Context, /, speed: float, game_day: int | None, report: Path | None, judged: bool, **_: object
+) -> None:
+    """Practise on a simulated cluster, or on real servers, with your own kubectl.
+
+    Opens a shell in which kubectl, ssh and everything else that reads KUBECONFIG goes to the lab; with COMMAND runs
+    that, and ends with its exit code. The lab listens on 127.0.0.1, and is gone afterwards. On leaving it says what
+    became of the cluster: whether writes were lost or had to wait, and how close it was.
+
+    `ovnswap lab status --watch` in another terminal shows it live, `ovnswap lab fault KIND NODE` causes a fault,
+    `ovnswap lab event` replaces machines.
+    """
+    if context.invoked_subcommand is not None:
+        return
+    with held():
+        from harness.addons.pasted import cluster_spec as twin
+        from harness.cli.inputs import new_cluster as labs
+        from harness.cli.inputs.cluster_source import CALM, ClusterSource
+        from harness.cli.options.run import typed
+        from harness.cluster.spec import TODAY
+    source = ClusterSource.of(context, changes=True)
+    if source.backend not in BACKENDS:
+        raise BadInput(f"there is no lab of the backend {source.backend}", todo="--backend sim, or ovsdb")
+    if source.backend == "ovsdb":
+        of_speed, of_scale = map(context.get_parameter_source, ("speed", "time_scale"))
+        if of_speed is of_scale is ParameterSource.COMMANDLINE:
+            why = "cluster seconds in one second, and seconds for one cluster second"
+            raise BadInput("--speed and --time-scale say the same thing", why=why, todo="leave one of them out")
+        if of_speed is not ParameterSource.COMMANDLINE and of_scale is not ParameterSource.DEFAULT:
+            speed = 1 / source.options.time_scale
+        source = replace(source, options=replace(source.options, time_scale=1 / speed))
+    command: Sequence[str] = context.meta.get(COMMAND, ())
+    if COMMAND in context.meta and not command:
+        raise BadInput("there is no command behind --", todo="ovnswap lab -- kubectl get node")
+    check_writable(report)
+    if missing := [name for name in NEEDS if importlib.util.find_spec(name) is None]:
+        raise BadInput(f"a lab needs the package {missing[0]}", todo=extras.install("lab"))
+    if shutil.which("kubectl") is None:
+        say("note: kubectl is not here; Debian has it in the package kubernetes-client")
+    if not (game_day or source.files) and source.options.seed is None:  # a seed means the same run in later releases
+        source = replace(source, releases=TODAY)
+    if game_day == 0:
+        game_day = context.params["game_day"] = int.from_bytes(os.urandom(2), "big") + 1
+    again = shlex.split(typed(context))
+    if source.releases is TODAY:
+        today = TODAY.options(ovs=source.backend == "sim").items()
+        again += [word for option, release in today if option not in again for word in (option, release)]
+    again += ["--", *command] if command else []
+    where = source.words()
+    if game_day is not None:
+        where = f"{where.removesuffix(CALM)}game day: something will go wrong"
+    spec = twin.lab_of(context, source)
+    with labs.opened(source, spec) as cluster:
+        code, is_well = _practise(cluster, where, command, speed, game_day, report, shlex.join(again))
+    context.exit(code or (ExitCode.FAILED if judged and not is_well else ExitCode.OK))
+
+
+@lab.command()
+@click.option("--watch", is_flag=True, help="Show it again and again, until Ctrl-C.")
+def status(watch: bool) -> None:
+    """Show the cluster of the lab that runs: members, how many may still fail, and the client's writes."""
+    with held():
+        from harness.addons.lab import client as remote
+    folder = remote.running(os.environ)
+
+    def look() -> list[str]:
+        return list(remote.ask(folder, "status", {})["lines"])
+
+    if not watch:
+        write("\n".join(look()), None)
+        return
+    # On a terminal the picture is drawn again, always with the client's line; elsewhere what is new is printed.
+    console = progress_console()
+    if may_redraw(console):
+        from rich.live import Live
+        from rich.text import Text
+
+        with Live(console=console, auto_refresh=False, screen=True) as live:
+            while True:
+                *shown, client = (Text(line).wrap(console, console.width) for line in look())
+                above = [one for lines in shown for one in lines][: console.height - len(client)]
+                live.update(Text("\n").join([*above, *client]), refresh=True)
+                time.sleep(AGAIN)
+    before: list[str] = []
+    while True:
+        lines = look()
+        if lines[:-1] != before:
+            write("\n".join([*lines, ""]), None)
+        before = lines[:-1]
+        time.sleep(AGAIN)
+
+
+@lab.command()
+@click.argument("kind")
+@click.argument("nodes", nargs=-1, metavar="[NODE]...")
+def fault(kind: str, nodes: tuple[str, ...]) -> None:
+    """Cause a fault in the lab: crash, node-down, node-up, pause, partition, heal, and others."""
+    with held():
+        from harness.addons.lab import client as remote
+    changed = remote.ask(remote.running(os.environ), "fault", {"fault": kind, "nodes": nodes})["changed"]
+    say(f"done: {' '.join((kind, *nodes))}" if changed else "nothing changed: it was so already, or nothing runs there")
+
+
+@lab.command()
+@click.argument("name", required=False)
+@click.option("--from", "file", type=PATH, metavar="FILE.toml", help="Events of your own.")
+@click.option("--wait", is_flag=True, help="Print each step as it happens, until the event is over.")
+def event(name: str | None, file: Path | None, wait: bool) -> None:
+    """Let something happen to the machines of the lab that runs: a control plane that is replaced machine by machine, a
+    machine that dies and whose Node is deleted, and others. Without NAME it lists them.
+
+    The event goes on by itself, in the cluster's time.
+    """
+    with held():
+        from harness.addons.lab import client as remote
+        from harness.addons.lab import machine_events as infrastructure
+    path = file or infrastructure.OURS
+    text = TextFiles().read(str(path), "--from")
+    known = infrastructure.read(text, path.name)
+    if name is None and not wait:
+        write("\n".join(f"{one:12} {about.says}" for one, about in known.items()), None)
+        return
+    folder = remote.running(os.environ)
+    question = {"name": name or "", "text": text, "source": path.name}
+    answer, told = remote.ask(folder, "event", question), 0
+    while True:
+        for line in answer["lines"]:
+            say(line)
+        told += len(answer["lines"])
+        if answer["over"] or not wait:
+            return
+        time.sleep(AGAIN)
+        answer = remote.ask(folder, "event", {"since": told})
+
+
+def _practise(
+    lab: LabExecutor,
+    where: str,
+    command: Sequence[str],
+    speed: float,
+    game_day: int | None,
+    report: Path | None,
+    again: str,
+) -> tuple[int, bool]:
+    """Let somebody work in the lab, and say what became of it. Returns the exit code of what ran there, and whether the
+    cluster is in order at the end."""
+    with held():
+        from harness.addons.lab import practice
+        from harness.addons.lab import practice_report as verdict
+        from harness.addons.lab import workspace as surroundings
+        from harness.addons.lab.protocols import LabCluster
+        from harness.addons.lab.server.app import NAME, ApiServer
+        from harness.report.page import render
+    lab = cast(LabCluster, lab)  # as both of BACKENDS are
+    practice.prepare(lab)
+    with closing(ApiServer(lab, speed)) as server, surroundings.folder(server) as folder:
+        books = server.do(lambda: practice.Practice(lab, server.times))
+        server.own |= {"status": books.status, "fault": books.hurt, "event": books.infrastructure.begin}
+        if game_day is not None:
+            server.do(lambda: books.surprise_by(game_day))
+        say(f"on: {where}; it is removed when you leave")
+        # ovnswap's own commands are about the lab, whatever cluster was named outside. Empty means unset.
+        own = {"BACKEND": "kube", "CONTEXT": NAME, "KUBECONFIG": "", "NAMESPACE": ""}
+        own["ALLOW_CLUSTER"] = server.identity()
+        environment = surroundings.environment(folder, speed, os.environ)
+        environment |= {f"OVNSWAP_{name}": value for name, value in own.items()}
+        code = _run(command or _shell(folder, environment), environment)
+        typed = [verdict.line(server.cluster_time(one.at), one.words) for one in surroundings.typed(folder)]
+        changes = server.do(lambda: bool(server.asked or lab.fired()))
+        server.close()
+        judged = books.end()
+        for what in server.unknown:
+            say(f"note: not in this lab: {what}")
+    if changes or not command:
+        for text in verdict.lines(judged, typed, verdict.by_programs(server.asked)):
+            say(text)
+    if game_day is not None:
+        came = "came" if any(done == books.surprise for _, done, _ in lab.fired()) else "was still to come"
+        say(f"game day: {books.surprise} {came}; again: {again}")
+    if report is not None:
+        try:
+            write(render(verdict.page(judged, typed, where, again)), report)
+        except BadInput as error:
+            say(f"note: {error.seen}")
+    return code, judged.recording.verdict == "done"
+
+
+def _shell(folder: Path, environment: Mapping[str, str]) -> list[str]:
+    """A shell in the lab, and a line that tells how another terminal gets there."""
+    say("kubectl, ssh NODE and ovnswap go to the lab; exit leaves it")
+    shell = os.environ.get("SHELL") or "/bin/sh"
+    if Path(shell).name != "bash":
+        return [shell]
+    ours = sorted(name for name in environment if name.startswith(("OVNSWAP_", "KUBE", "NO_PROXY")))
+    exports = "\n".join(f"export {name}={shlex.quote(environment[name])}" for name in ours)
+    settings = folder / "bashrc"
+    settings.write_text(PROMPT.format(exports=exports), encoding="utf-8")
+    say(f"from another terminal: bash --rcfile {shlex.quote(str(settings))}")
+    return [shell, "--rcfile", str(settings), "-i"]
+
+
+def _run(command: Sequence[str], environment: Mapping[str, str]) -> int:
+    """Run it and return its exit code. Ctrl-C goes to the command that runs there."""
+    running: subprocess.Popen[bytes] | None = None
+    with handled(lambda _number, _frame: None, (signal.SIGINT,)):  # the command heeds it
+        try:
+            heard: list[int] = []  # these take effect afterwards, or nobody would end what Popen is just starting
+            with handled(lambda number, _frame: heard.append(number), (signal.SIGTERM, signal.SIGHUP)):
+                running = subprocess.Popen(command, env=environment)
+            for signalled in heard:
+                signal.raise_signal(signalled)
+            code = running.wait()
+        except OSError as error:
+            raise BadInput(f"can't run {command[0]}: {error.strerror}", todo="name a program behind --") from None
+        finally:
+            for number in (signal.SIGTERM, signal.SIGHUP, signal.SIGKILL):  # an interactive shell heeds only SIGHUP
+                if running is not None and running.poll() is None:
+                    running.send_signal(number)
+                    with suppress(subprocess.TimeoutExpired):
+                        running.wait(HEEDS)
+    return code if code >= 0 else 128 - code

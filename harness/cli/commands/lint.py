@@ -1,0 +1,185 @@
+"""``ovnswap lint``: what is wrong with a runbook."""
+
+from __future__ import annotations
+
+import re
+from dataclasses import dataclass, replace
+from pathlib import Path
+
+import click
+
+from harness import executors
+from harness.addons.gate.subject import Subject, as_book, other_member_leads
+from harness.addons.runbooks import reader as runbook
+from harness.addons.runbooks.formats import exported_plans as plan_export
+from harness.addons.runbooks.formats import source_file
+from harness.addons.runbooks.lint import ERROR, NOTE, Finding, report
+from harness.addons.runbooks.lint import lint as judge
+from harness.addons.runbooks.lint.rules import UNCLEAR, UNTRIED
+from harness.addons.runbooks.reader import AIMLESS, Runbook
+from harness.cli.inputs import programs
+from harness.cli.inputs.cluster_source import ClusterSource
+from harness.cli.inputs.files import check_subject
+from harness.cli.inputs.new_cluster import opened
+from harness.cli.inputs.programs import check_alone, read_file, say_left_out
+from harness.cli.inputs.runbooks import lab_for
+from harness.cli.options.common import files_argument, output_options, source_options
+from harness.cli.options.values import Options
+from harness.cli.output import check_writable, say, write
+from harness.cluster import ClusterView
+from harness.cluster.spec import ClusterSpec
+from harness.errors import BadInput, ExitCode, reading
+from harness.report import json_data as data
+
+
+def _read(content: bytes, name: str, view: ClusterView, node: str, verb: str, *, lab: bool) -> tuple[Runbook, ...]:
+    """Read the file like :func:`runbook.read`.
+
+    In a ``lab``, an exported plan is applied to ``node``, to the lab's node of the same name, or to one with its role.
+    """
+    export = plan_export.read(source_file.decode(content, name), None) if lab else None
+    if export is None:
+        return runbook.read(content, name, view, node, verb=verb)
+    plan, lines, unclear = export
+    fitting = [one.name for one in view.nodes if (one in view.labelled()) is not (plan.verb == "add")]
+    node = node or (plan.target.node if view.node(plan.target.node) else fitting[-1])
+    book = as_book(other_member_leads(plan, view, node), view, name, [line for line, _ in lines])
+    return (replace(book, unclear=tuple(unclear)),)
+
+
+@dataclass(frozen=True, slots=True)
+class LintOptions(Options):
+    """The runbook, which of its procedures is judged, and where the result goes."""
+
+    file: str
+    node: str
+    verb: str | None
+    strict: bool
+    form: str | None
+    path: Path | None
+
+
+@click.command(cls=programs.RunsPrograms)
+@click.argument("file", metavar="RUNBOOK")
+@files_argument
+@click.option("--node", default="", metavar="NAME", help="The node that it is about, where its own is an example's.")
+@click.option(
+    "--verb",
+    type=click.Choice(("remove", "add", "replace", "repair", "recover", "all")),
+    help="Which, of a file that has two; replace: both as one.",
+)
+@click.option("--strict", is_flag=True, help="Warnings end with 1 as errors do.")
+@output_options("text", "json", "sarif")
+@source_options
+@click.pass_context
+def lint(context: click.Context, /, **_: object) -> None:
+    """Say what is wrong with RUNBOOK (a page, a script). It is played on a lab, or run in a sandbox.
+
+    Each finding has an id, a line, the reason, and what to write instead. Exit codes: 0 no errors, 1 errors (with
+    --strict: or warnings), 2 no runbook, or nothing says which node it is about.
+    """
+    asked = LintOptions.of(context.params)
+    check_writable(asked.path)
+    content = read_file(asked.file)
+    check_subject(content, asked.file, "lint RUNBOOK")
+    source = ClusterSource.of(context)
+    say_left_out(content, asked.file)
+    with reading(asked.file):
+        books, found = _read_or_run(context, source, content, asked)
+    if asked.form in ("json", "sarif"):
+        write(data.dump(report.as_data(books, found) if asked.form == "json" else report.sarif(found)), asked.path)
+    else:
+        write("\n".join(report.lines(books, found)), asked.path)
+    if any(one.level == ERROR or (asked.strict and one.level != NOTE) for one in found):
+        context.exit(ExitCode.FAILED)
+
+
+def _read_or_run(
+    context: click.Context, source: ClusterSource, content: bytes, asked: LintOptions
+) -> tuple[list[Runbook], list[Finding]]:
+    """What the rules find in the commands that it types, and what goes wrong in a run without a fault. Where the rules
+    can't follow a program, the run alone judges."""
+    file, node = asked.file, asked.node
+    bound, unread, is_program = list[tuple[Runbook, ClusterView]](), None, programs.is_program(file)
+    try:
+        bound = _bound(context, source, content, asked)
+    except BadInput as error:
+        unread = error
+    books, found = [book for book, _ in bound], [finding for book, view in bound for finding in judge(book, view)]
+    arguments, said, book = context.meta[programs.ARGUMENTS], str(unread), None
+    if unread is None:
+        unclear = [one.fix for one in found if one.rule == UNCLEAR]
+        runs = (
+            is_program
+            and not plan_export.is_export(content)
+            and bool(unclear or arguments)
+            and not re.search(" KiB|not end", "".join(unclear))
+        )
+        if not runs and books[0].fits and programs.is_played(file) and all(one.level != ERROR for one in found):
+            runs, book, node = True, books[0], books[0].node.name
+    elif " is no runbook: it has no" in said or " is no runbook: it only" in said:
+        runs = is_program and programs.calls_others(file)
+    elif is_program:
+        runs = bool(re.search(rf"understood|is a program|no command kicks|{AIMLESS}", said) or arguments)
+    else:
+        runs = AIMLESS in said and " not understood" not in said
+    if runs and (source.files or source.backend == "sim") and (book or not programs.to_fill_in(content)):
+        from harness.addons.gate import script_campaign as as_is
+        from harness.addons.pasted import cluster_spec as twin
+
+        arguments = arguments or (node,) * bool(node and re.search(rb"\$\{?1\b", content))
+        try:
+            base = twin.lab_of(context, source)
+            if book:
+                base = _small(base, bound[0][1], f"{content.decode(errors='replace')} {node}")
+            ran, more = as_is.linted(Subject.program(file, content, base, arguments), book)
+            kept = [one for one in found if book and one.rule != UNTRIED]  # the run has tried these lines
+            return [ran], sorted([*kept, *more], key=lambda one: one.line)
+        except BadInput as error:
+            if " is no runbook: " not in said or "changes nothing here: exit code 0" not in str(error):
+                say(f"read, not run: {error}")
+    if unread is not None:
+        raise unread
+    return books, found
+
+
+def _small(asked: ClusterSpec, view: ClusterView, text: str) -> ClusterSpec:
+    """The lab for lint's run: like the cluster of ``view``, or the user's own cluster without the nodes that play no
+    part."""
+    like = runbook.like(view, text)
+    if not asked.nodes:
+        return replace(like, versions=view.versions, begin=asked.begin)
+    kept = {*asked.node_names()[: asked.members], *like.node_names(), *asked.down, *(node for _, node in asked.begin)}
+    nodes = tuple(one for one in asked.nodes if one[0] in kept)
+    return replace(asked, nodes=nodes, spares=len(nodes) - asked.members)
+
+
+def _bound(
+    context: click.Context, source: ClusterSource, content: bytes, asked: LintOptions
+) -> list[tuple[Runbook, ClusterView]]:
+    """The file's procedures, each with its cluster: the lab that it is written for, unless the user names a cluster."""
+    file, node, verb, on_lab = asked.file, asked.node, asked.verb, source.backend in executors.LAB_BACKENDS
+    written = runbook.written_for(content, file, verb or "") if on_lab and not source.files else []
+    bound = list[tuple[Runbook, ClusterView]]()
+    if written and verb is None:
+        check_alone(content, file, written[0].spec.label[0])
+    for one in (one for one in written if verb in (None, "all", one.verb)):
+        spec = lab_for(context, source.spec(), one, node)
+        own = spec.nodes == one.spec.nodes
+        words = f"sim, a simulated cluster as {file} has it: {one.words()}" if own else source.words()
+        say(f"for: {words}; for a cluster of yours: ovnswap collect -h")
+        with opened(source, spec) as lab:
+            view = lab.view()
+        books = runbook.read(content, file, view, node or (one.node if own else ""), lab=True, verb=one.verb)
+        bound.append((next(book for book in books if book.line == one.line), view))
+    if not written:
+        from harness.cli.inputs.snapshot import look, say_assumptions  # the readers of pasted text take long to load
+
+        say_assumptions(cluster := look(source))
+        if verb is None:
+            check_alone(content, file, cluster.view.label[0])
+        bound = [(book, cluster.view) for book in _read(content, file, cluster.view, node, verb or "", lab=on_lab)]
+    bound = [(book, view) for book, view in bound if verb in (None, "all", book.verb)]
+    if not bound:
+        raise BadInput(f"{file} has no procedure to {verb} a node", todo="leave --verb out")
+    return bound

@@ -1,0 +1,95 @@
+"""``ovnswap verify``: whether a cluster is as the last run was to leave it, and whether its backups can be read."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import click
+
+from harness.cli.help_text import SectionCommand
+from harness.cli.inputs import kubeconfig as cluster
+from harness.cli.options.common import cluster_options, details_option, output_options
+from harness.cli.options.values import ClusterOptions
+from harness.cli.output import check_writable, write
+from harness.cli.suggestions import completed
+from harness.cluster import CENTRAL, DATABASES, ClusterView, backup_file, health
+from harness.cluster.preflight import OK, REFUSED, WARN, Check
+from harness.cluster.run_record import DONE, RunRecord
+from harness.errors import ExitCode
+from harness.operations.history import change_on, describe, looked_at, ways_on
+from harness.procedures.remedies import diagnose
+from harness.report.status import overview
+from harness.report.text import checklist
+from harness.runner.runner import CHANGES
+from harness.util.quoting import word
+
+
+@click.command(cls=SectionCommand)
+@cluster_options
+@output_options("text", "json")
+@details_option
+@click.pass_context
+def verify(context: click.Context, /, form: str | None, path: Path | None, details: bool, **_: object) -> None:
+    """Say whether a real cluster is as the last run was to leave it.
+
+    Looks at members, addresses, labels, files and pods, and reads the run's copies of the databases to their end where
+    they were written. -v says how to restore them. Changes nothing; exit code 1 if anything is wrong.
+    """
+    check_writable(path)
+    with cluster.opened(ClusterOptions.of(context.params)) as executor:
+        view, files = looked_at(executor)
+        runs = cluster.lock_of(executor)[1]
+        last = runs[-1] if runs else None
+        if last is None:
+            checks = [Check("RUN", OK, "this cluster remembers no run"), *diagnose(view, files)]
+        elif last.state == DONE:
+            members = _members(view, last) if last.verb in CHANGES else []
+            checks = [*members, *diagnose(view, files), *_backups(view, last)]
+        else:  # finishing the run is the way out of what it has left behind
+            change = change_on(executor, view)
+            live = change is not None and change.live
+            todo = change.command if change is not None and live else ways_on(last)
+            run = Check("RUN", REFUSED, f"{describe(last)}: it is {'under way' if live else 'not done'}", todo=todo)
+            checks = [run, *overview(view, files, change).findings]
+    write(checklist(checks, form, completed, details=details), path, folds=form != "json")
+    if any(check.verdict == REFUSED for check in checks):
+        context.exit(ExitCode.FAILED)
+
+
+def _members(view: ClusterView, last: RunRecord) -> list[Check]:
+    """The addresses that should be members after the run: the members before it, without the old node, with the
+    new node."""
+    old = last.node if last.verb in ("remove", "replace") else ""
+    new = last.spare if last.verb == "replace" else last.node if last.verb == "add" else ""
+    wanted = ({*last.members} - {old}) | ({new} - {""})
+    checks = []
+    for database in DATABASES:
+        hosts = health.member_hosts(view, database)
+        names = {node.name if (node := view.node_at(host)) is not None else host for host in hosts}
+        if names != wanted:
+            seen = f"{database} has members {', '.join(sorted(names))}; {last.words} was to leave {', '.join(wanted)}"
+            checks.append(Check("MEMBERS", REFUSED, seen, "somebody has changed it since, or the run went wrong"))
+    return checks or [Check("MEMBERS", OK, f"members are as {last.words} was to leave them")]
+
+
+def _backups(view: ClusterView, last: RunRecord) -> list[Check]:
+    """Each copy with what is wrong with it, or with the line that restores it."""
+    checks = []
+    for name in last.backups:
+        database = next((db for db in DATABASES if db.file in name), None)
+        if database is None:
+            continue
+        if not Path(name).exists():
+            checks.append(Check("BACKUP", WARN, f"{name} is not here", f"it was written on {last.host}"))
+        elif wrong := backup_file.damage(Path(name), database):
+            checks.append(Check("BACKUP", REFUSED, f"{name}: {wrong}", "it can't be restored", "make another backup"))
+        elif backup_file.is_clustered(Path(name)):
+            convert = f"before a restore: ovsdb-tool cluster-to-standalone NEW_FILE {word(name)}"
+            checks.append(Check("BACKUP", WARN, f"{name} is intact, but is a clustered file", todo=convert))
+        else:
+            first = view.node_ips[0] if view.node_ips else "FIRST-OF-NODE_IPS"
+            line = backup_file.restore(name, database, view.directory)
+            lost = f"if {database} is lost on all nodes, on {first}, with {CENTRAL} scaled to 0"
+            why = f"to restore it: ovnswap apply restore {word(name)}; {lost}"
+            checks.append(Check("BACKUP", OK, f"{name} can be read", why, commands=(line,)))
+    return checks

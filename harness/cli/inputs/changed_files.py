@@ -1,0 +1,114 @@
+"""``ovnswap gate --list-affected``: decide what has to be gated after files have changed.
+
+A file is skipped only if it is known not to be a procedure. Any other file is listed or causes an error, so that
+``ci/gate.sh`` cannot pass a change that was not evaluated.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import re
+from collections.abc import Sequence
+from pathlib import Path
+
+from harness.addons.cmdline.detect import reaches_cluster
+from harness.addons.gate.cluster_matrix import FIRST_LEADS, PROFILES, ClusterVariant
+from harness.addons.gate.procedure_modules import find_dependencies, find_procedure_modules, module_name, parse_module
+from harness.addons.gate.subject import Subject
+from harness.addons.runbooks import reader as runbook
+from harness.addons.runbooks.formats.source_file import NotARunbook, called
+from harness.cli.inputs.programs import is_saved_plan, read_bytes
+from harness.cli.output import say
+from harness.errors import BadInput, reading
+
+UNREADABLE_DOCUMENTS = (".doc", ".docx", ".odt", ".pdf")
+"""Binary formats that may contain a runbook."""
+IMAGES = (".gif", ".jpeg", ".jpg", ".png", ".svg", ".webp")
+
+
+def list_affected(changed: Sequence[str], root: Path) -> list[str]:
+    """Return the gate arguments that cover the ``changed`` files, including procedures below ``root`` that import them.
+
+    A file that does not exist is treated as deleted. Raise :class:`BadInput` for a file that cannot be evaluated.
+    """
+    has_python = any(name.endswith(".py") for name in changed)
+    modules = [(module, find_dependencies(module)) for module in find_procedure_modules(root)] if has_python else []
+    affected: list[str] = []
+    for name in changed:
+        path = Path(name)
+        if "\n" in name:
+            raise BadInput(f"the file name {name!r} contains a line break", todo="rename the file")
+        users = [module for module, imports in modules if path.suffix == ".py" and module_name(path) in imports]
+        affected += [procedure for module in users for procedure in module.procedures]
+        if os.path.lexists(name):
+            affected += _list_subjects(name, is_imported=bool(users))
+    return list(dict.fromkeys(affected))
+
+
+def check_not_procedure_module(name: str) -> None:
+    """Raise :class:`BadInput` with the right command if ``name`` is a module of procedures and not a script."""
+    if not name.endswith(".py"):
+        return
+    try:
+        module = parse_module(Path(name))
+    except BadInput:
+        return  # The caller reports the problem when it reads or runs the file.
+    if module.functions and not module.is_script:
+        todo = f"name its functions: ovnswap gate {' '.join(module.procedures)}"
+        raise BadInput(f"{name} is a module of Python procedures", todo=todo)
+
+
+def _list_subjects(name: str, *, is_imported: bool) -> list[str]:
+    path, content = Path(name), read_bytes(name)
+    if path.suffix.lower() in UNREADABLE_DOCUMENTS:
+        raise BadInput(f"cannot evaluate {name}", why="the format is not supported", todo="convert it to Markdown")
+    if path.suffix.lower() in IMAGES:
+        return _skip(name, "it is an image")
+    if is_saved_plan(content) or _is_damaged_plan(path, content):
+        return [name]
+    if path.suffix == ".py":
+        module = parse_module(path)
+        if module.functions or (is_imported and not module.is_script):
+            return module.procedures
+        if "harness" in module.imports and not module.is_script:
+            if path.name == "conftest.py" or path.name.startswith("test_"):
+                return _skip(name, "it is a pytest file")
+            why = "it imports harness, but it defines no procedure and no procedure imports it"
+            raise BadInput(f"cannot evaluate {name}", why=why, todo="name its function remove, add or replace")
+    try:
+        with reading(name):
+            runbook.read(content, name, Subject.view(ClusterVariant(3, FIRST_LEADS, False, PROFILES[0])), lab=True)
+    except NotARunbook:
+        if not _calls_cluster_commands(path, content):
+            return _skip(name, "it has no commands that change a cluster")
+    except BadInput:
+        pass  # The gate either runs the file as a program or reports the problem.
+    return [name]
+
+
+def _skip(name: str, reason: str) -> list[str]:
+    say(f"skipped {name}: {reason}")
+    return []
+
+
+def _is_damaged_plan(path: Path, content: bytes) -> bool:
+    """Return whether a data file looks like a plan that was truncated, or whose header was edited."""
+    if path.suffix.lower() not in (".json", ".yaml", ".yml"):
+        return False
+    if b"ovnswap/v" in content[:100] and path.suffix.lower() != ".json":
+        return True
+    if re.search(rb"\bsteps\W", content) and re.search(rb"\bdigest\W", content) and re.search(rb"\bverb\W", content):
+        return True
+    if path.suffix.lower() == ".json":
+        try:
+            json.loads(content)
+        except (ValueError, RecursionError):
+            return True
+    return False
+
+
+def _calls_cluster_commands(path: Path, content: bytes) -> bool:
+    """Return whether a program without cluster commands of its own refers to a file that has some."""
+    text = content.decode(errors="replace")
+    return bool(runbook.as_it_is(str(path), text)) and any(map(reaches_cluster, called(path, text)[1].values()))

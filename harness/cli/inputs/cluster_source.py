@@ -1,0 +1,245 @@
+"""Which cluster a command's options name: pasted text, a kubeconfig, or a lab.
+
+:mod:`.snapshot` reads that cluster, and :mod:`.labs` makes the lab.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass, replace
+from pathlib import Path
+
+import click
+from click.core import ParameterSource
+
+from harness import executors
+from harness.cli import suggestions as same_cluster
+from harness.cli.inputs import kubeconfig as cluster
+from harness.cli.inputs import stdin as standard_input
+from harness.cli.inputs.files import name_of
+from harness.cli.options.values import ClusterOptions, versions_of
+from harness.cluster import Versions
+from harness.cluster.spec import EXAMPLE_VERSIONS, ClusterSpec
+from harness.errors import BadInput
+
+DEFAULT_BACKEND = "sim"
+"""Backend if no cluster is named. It touches nothing real, and every command prints which one it uses."""
+
+TEXT_OPTIONS = ("froms", "pods", "status_files", "nodes", "node_ips", "namespace")
+LAB_OPTIONS = ("members", "spares", "seed", "ovs", "time_scale", "begin")
+_CHOSEN = (ParameterSource.COMMANDLINE, ParameterSource.ENVIRONMENT)
+SIM_OPTIONS = ("seed", "ovs")
+OVSDB_OPTIONS = ("time_scale",)
+
+CALM = "no seed: nothing bad happens"
+
+FLAGS = {"froms": "--from", "status_files": "--status", "kube_context": "--context"}
+
+
+@dataclass(frozen=True, slots=True)
+class ClusterSource:
+    """The options that name a cluster, after a check that they fit together."""
+
+    options: ClusterOptions
+    backend: str | None
+    files: tuple[str, ...] = ()
+    """Files of ``--from``: the cluster itself, or the model for a lab."""
+    unnamed: bool = False
+    """Whether neither a cluster nor a lab was named, so that :data:`DEFAULT_BACKEND` gives an example."""
+    releases: Versions = EXAMPLE_VERSIONS
+    """Of a lab, as far as neither options nor files name them."""
+
+    @classmethod
+    def of(cls, context: click.Context, *, changes: bool = False, pipes: bool = False) -> ClusterSource:
+        """The source that the command's options name. Raises :class:`BadInput` if they do not fit together.
+
+        ``changes``: the command changes the cluster, so that text alone will not do; files can still be the model for a
+        lab. ``pipes``: if nothing is named, the cluster may come through standard input.
+        """
+        options = ClusterOptions.of(context.params)
+        origins = {name: context.get_parameter_source(name) for name in context.params}
+        typed = {name for name, origin in origins.items() if origin is ParameterSource.COMMANDLINE}
+        if not options.files:
+            typed.discard("files")  # Before 8.3, click reports the command line as the source of an empty argument.
+        typed |= {"froms"} if "files" in typed else set()
+        is_lab = any(origins.get(name) in _CHOSEN for name in LAB_OPTIONS)
+        files = tuple(path for one in (*options.froms, *options.files) for path in _files_in(one))
+        options, backend = replace(options, froms=files), options.backend
+        text = [name for name in TEXT_OPTIONS if getattr(options, name) and name != "namespace"]
+        if changes and files:
+            text = [name for name in text if name not in ("froms", "node_ips")]
+        named = [name for name in cluster.OPTIONS if name in typed]
+        if named and not typed & {"backend", *LAB_OPTIONS, *text} and backend not in executors.CLUSTER_BACKENDS:
+            more = [] if options.kube_context else ["--context", "NAME"]
+            seen = f"{_flag(named[0])} alone does not reach a cluster"
+            raise BadInput(seen, todo=same_cluster.typed_with("--backend", "kube", *more))
+        is_open = backend is None and not is_lab and not {*text} - {"node_ips"} and not files
+        if pipes and is_open and standard_input.is_given():
+            text, files = ["froms", *text], ("-",)
+        if backend and text:
+            if "backend" not in typed and typed.intersection(text):
+                backend = None  # it is only in the environment: what was typed counts
+            elif "backend" in typed and not typed.intersection(text):
+                text, files = [], ()
+            else:
+                seen = f"{_flag(text[0])} and --backend {backend} exclude each other"
+                raise BadInput(seen, todo="the cluster comes from text, or from a lab: give one of them")
+        if changes and text == ["node_ips"]:
+            raise BadInput("--node-ips has no effect without --from", todo="leave it out, or add --from FILE")
+        if changes and text:
+            todo = "ovnswap plan works from text; apply needs --backend sim, ovsdb or kube"
+            raise BadInput("pasted text can't be changed", todo=todo)
+        unnamed = backend is None and not is_lab and not text and not files
+        if backend is None and not text:
+            backend = DEFAULT_BACKEND
+        _check_together(typed - {"froms", "node_ips", "namespace"} if changes and files else typed, backend, text)
+        found = cls(options, backend, files, unnamed)
+        same_cluster.remember(found._named(typed))
+        return found
+
+    def _named(self, typed: set[str]) -> same_cluster.Cluster:
+        """The options and files with which other commands reach the same cluster. For a cluster read from text,
+        commands that change it get a placeholder for the context."""
+        options = self.options
+        if self.is_cluster:
+            return same_cluster.real(options)
+
+        def given(*names: str) -> list[str]:
+            told = ((name, getattr(options, name)) for name in names if name in typed)
+            each = ((name, one) for name, value in told for one in (value if isinstance(value, tuple) else (value,)))
+            return [word for name, one in each for word in (_flag(name), str(one))]
+
+        paths = filter(None, (*self.files, options.pods, *options.status_files, options.nodes))
+        files = ["FILE" if path == "-" else path for path in paths]
+        text = [*given("node_ips", "namespace", "kubernetes", "kube_ovn"), *files]
+        if self.backend is None:
+            return replace(same_cluster.real(ClusterOptions(kube_context="NAME")), looks=text)
+        backend = [] if self.backend == DEFAULT_BACKEND else ["--backend", self.backend]
+        lab = [*backend, *given(*LAB_OPTIONS), *text]
+        return same_cluster.Cluster(text if files else lab, lab)
+
+    def check_named(self) -> None:
+        """Raises :class:`BadInput` if neither a cluster nor a lab was named: nobody needs a verdict on an example."""
+        if self.unnamed:
+            raise self.no_cluster("no cluster is named")
+
+    def no_cluster(self, seen: str) -> BadInput:
+        """An error that says how to name a cluster."""
+        by_file, by_context = self._own()
+        todo = f"{by_file} (how to make it: ovnswap collect -h), or {by_context}; --backend sim takes a made-up cluster"
+        return BadInput(seen, todo=todo)
+
+    def _own(self) -> tuple[str, str]:
+        """The command that was typed, for a cluster of the user's: by a file, and by a kubeconfig."""
+        typed = same_cluster.typed_with
+        return typed("cluster.txt"), typed("--backend", "kube", "--context", self.options.kube_context or "NAME")
+
+    def example_lines(self) -> list[str]:
+        """The lines above a result that is about an example; none for a cluster that was named."""
+        if not self.unnamed:
+            return []
+        by_file, by_context = self._own()
+        return [
+            "example: a made-up cluster, and not yours. To read yours:",
+            "         ovnswap collect >collect.sh; sh collect.sh >cluster.txt",
+            f"         {by_file}",
+            f"or:      {by_context}",
+        ]
+
+    def check_node(self, node: str) -> None:
+        """Raises :class:`BadInput` if ``node`` is a file: the node's name was forgotten, or stands behind it. Files of
+        a node's name have neither a directory nor the ending of a text."""
+        missing = [one for one in self.files if one != "-" and not Path(one).exists()]
+        is_text = "/" in node or Path(node).suffix in (".txt", ".log", ".json", ".yaml", ".yml", ".out")
+        if not (missing and node and Path(node).is_dir()) and not (
+            (self.unnamed or missing or is_text) and Path(node).is_file()
+        ):
+            return
+        if missing:
+            raise BadInput(
+                f"{node} is no node, and {missing[0]} no file", todo=f"the node comes first: {missing[0]} {node}"
+            )
+        raise BadInput(f"{node} is a file, and no node is named", todo=f"name the node before it: NODE {node}")
+
+    @property
+    def is_cluster(self) -> bool:
+        """Whether it is a real cluster."""
+        return self.backend in executors.CLUSTER_BACKENDS
+
+    def spec(self) -> ClusterSpec:
+        """The lab that is asked for."""
+        options = self.options
+        return ClusterSpec(
+            members=options.members,
+            spares=options.spares,
+            versions=versions_of(options, self.releases),
+            time_scale=options.time_scale,
+            begin=self.begin(),
+        )
+
+    def begin(self) -> tuple[tuple[str, str], ...]:
+        """What ``--begin`` names. Raises :class:`BadInput` for what can't go wrong."""
+        if not self.options.begin:
+            return ()
+        from harness.rehearsal.faults.initial import parse  # it loads all faults
+
+        return tuple(parse(text) for text in self.options.begin)
+
+    def words(self) -> str:
+        """Where the cluster comes from, for people."""
+        names = ", ".join(map(name_of, self.files))
+        if self.backend is None:
+            return names or "pasted text"
+        if self.is_cluster:
+            return f"kube, a real cluster: context {self.options.kube_context or '(none named)'}"
+        if self.files:
+            return f"{self.backend}, a lab like the cluster of {names}"
+        spec = self.spec()
+        kubernetes = ".".join(map(str, spec.versions.kubernetes))
+        parts = [f"members {spec.members}, spares {spec.spares}"]
+        parts += [f"Kubernetes {kubernetes}", f"Kube-OVN {spec.versions.kube_ovn}"]
+        parts += [f"begins with {fault} on {node}" for fault, node in spec.begin]
+        if self.backend == "sim":
+            seed = self.options.seed
+            parts += [f"OVS {spec.versions.ovs}", CALM if seed is None else f"seed {seed}"]
+            return f"sim, a simulated lab: {', '.join(parts)}"
+        parts.append(f"time scale {spec.time_scale:g}")
+        return f"{self.backend}, a lab of real ovsdb-server processes: {', '.join(parts)}"
+
+    @property
+    def lab_words(self) -> str:
+        """A description of the lab; "" for a real cluster."""
+        if self.backend is None or self.is_cluster:
+            return ""
+        return "a simulated lab" if self.backend == "sim" else f"a lab of {self.backend}"
+
+
+def _flag(name: str) -> str:
+    return FLAGS.get(name, "--" + name.replace("_", "-"))
+
+
+def _files_in(path: str) -> list[str]:
+    """``path`` itself, or the files in that directory."""
+    try:
+        inside = sorted(one for one in Path(path).iterdir() if one.is_file() and not one.name.startswith("."))
+    except OSError:  # it is no directory, or may not be read
+        return [path]
+    return [*map(str, inside)] or [path]
+
+
+def _check_together(typed: set[str], backend: str | None, text: Sequence[str]) -> None:
+    """Raises :class:`BadInput` for a text that is missing, and for options that have no effect with this source."""
+    for name in ("pods", "status_files") if backend is None and "froms" not in text else ():
+        if name not in text:
+            prints = "kubectl -n kube-system get pod -o wide" if name == "pods" else "kubectl ko nb status (and sb)"
+            raise BadInput(f"{_flag(text[0])} without {_flag(name)}", todo=f"add {_flag(name)} FILE: {prints}")
+    if backend is None:
+        strays = [*LAB_OPTIONS, *cluster.OPTIONS]
+    elif backend in executors.CLUSTER_BACKENDS:
+        strays = [*(name for name in TEXT_OPTIONS if name != "namespace"), *LAB_OPTIONS, "kubernetes", "kube_ovn"]
+    else:
+        strays = [*TEXT_OPTIONS, *(OVSDB_OPTIONS if backend == "sim" else SIM_OPTIONS), *cluster.OPTIONS]
+    where = "pasted text" if backend is None else f"--backend {backend}"
+    for name in strays:
+        if name in typed:
+            raise BadInput(f"{_flag(name)} has no effect with {where}", todo="leave it out")

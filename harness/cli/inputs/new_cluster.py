@@ -1,0 +1,89 @@
+"""Makes the lab that a command asks for; for a real cluster a lab like it, from what `ovnswap collect` reads."""
+
+from __future__ import annotations
+
+import os
+import re
+import shutil
+import subprocess
+from collections.abc import Iterator
+from contextlib import contextmanager
+from dataclasses import replace
+from datetime import UTC, datetime
+from pathlib import Path
+
+from harness import executors
+from harness.addons.pasted.collect import script
+from harness.cli.inputs import kubeconfig as cluster
+from harness.cli.inputs.cluster_source import DEFAULT_BACKEND, ClusterSource
+from harness.cli.interrupts import undisturbed
+from harness.cli.options.run import state_directory
+from harness.cli.output import say
+from harness.cluster.spec import ClusterSpec
+from harness.errors import BadInput, OvnswapError
+from harness.executor import LabExecutor, WaitTimeout
+from harness.tape import Tape
+from harness.util import private_files
+from harness.util.signals import held
+
+
+@contextmanager
+def opened(source: ClusterSource, spec: ClusterSpec | None = None) -> Iterator[LabExecutor]:
+    """A new cluster, removed at the end: the one of the options, or ``spec``.
+
+    Raises :class:`BadInput` if it can't be made here, or does not form.
+    """
+    assert source.backend is not None, "ClusterSource.of saw to it"
+    spec = spec or source.spec()
+    with held():
+        executors.load(source.backend)
+    try:
+        lab = executors.create(source.backend, spec, tape=Tape(seed=source.options.seed))
+    except WaitTimeout as timeout:
+        todo = "raise --time-scale if this machine is busy, then try again"
+        raise OvnswapError(f"the lab did not form: {timeout}", why="no plan was made yet", todo=todo) from None
+    try:
+        if spec.down or spec.begin:
+            with held():
+                from harness.rehearsal.lab_setup import go_wrong
+            go_wrong(lab, spec)
+        yield lab
+    finally:
+        with undisturbed():
+            lab.close()
+        for thing in getattr(lab, "leftovers", tuple)():
+            say(f"left behind: {thing}")
+
+
+def lab_like(source: ClusterSource) -> ClusterSource:
+    """``source`` itself, or for a real cluster a lab like it: by the files that were named, or as it is now. Nothing is
+    changed in the cluster. Its file stays, as a run can only be repeated in the same lab."""
+    if not source.is_cluster:
+        return source
+    if source.files:
+        return replace(source, backend=DEFAULT_BACKEND)
+    if shutil.which("kubectl") is None:
+        todo = "where it is: ovnswap collect -h; then name the file that this makes"
+        raise BadInput("a lab like the cluster needs kubectl, which reads it", todo=todo)
+    with cluster.opened(source.options) as found:  # sees that it is the one that is meant
+        where, namespace = found.api.connection.context, found.installation.namespace
+    environment = dict(os.environ)
+    if source.options.kubeconfig is not None:
+        environment["KUBECONFIG"] = str(source.options.kubeconfig)
+    words = ["sh", "-c", script(namespace=namespace, context=where)]
+    told = subprocess.run(words, env=environment, capture_output=True, text=True, check=False)
+    if told.returncode:
+        raise OvnswapError(f"can't read the cluster: {told.stderr.strip()}", todo="ovnswap collect -h")
+    path = new_file(where)
+    try:
+        private_files.write(path, told.stdout.encode())
+    except OSError as error:
+        raise BadInput(f"can't write {path}: {error.strerror}", todo="set XDG_STATE_HOME") from None
+    say(f"the cluster as it is now: {path}")
+    return replace(source, backend=DEFAULT_BACKEND, files=(str(path),))
+
+
+def new_file(context: str) -> Path:
+    """Where a real cluster's file is kept. A context may be called ``arn:aws:eks:...:cluster/prod``."""
+    name = re.sub(r"[^\w.-]+", "-", context)
+    return state_directory() / "clusters" / f"{name}-{datetime.now(UTC):%Y%m%d-%H%M%S}.txt"

@@ -1,0 +1,148 @@
+"""The files that ``lint``, ``gate`` and ``rehearse`` are given: reading them, and whether they are programs that can be
+run here, such as scripts, playbooks, Makefiles and Python."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass
+from pathlib import Path
+
+import click
+
+from harness.addons.runbooks import reader as runbook
+from harness.addons.runbooks.formats.markdown import rollback
+from harness.addons.runbooks.formats.source_file import LONGEST, called, command_of, read
+from harness.cli.help_text import SectionCommand
+from harness.cli.output import say
+from harness.errors import BadInput, ExitCode
+from harness.util.terminal_text import decoded_ascii
+
+VERDICTS = {
+    ExitCode.OK: "passed",
+    ExitCode.INCONCLUSIVE: "inconclusive",
+    ExitCode.FAILED: "failed",
+    ExitCode.INTERRUPTED: "interrupted",
+}
+"""The verdict for each exit code of a script. Of several verdicts the later one here counts."""
+
+
+@dataclass(frozen=True, slots=True)
+class Program:
+    """What came of running a controller: for the verdict, for people, and for programs."""
+
+    name: str
+    code: ExitCode
+    lines: tuple[str, ...]
+    data: Mapping[str, object]
+
+
+def overall(codes: Iterable[ExitCode]) -> ExitCode:
+    """The exit code for several scripts."""
+    return max(codes, key=list(VERDICTS).index)
+
+
+def read_bytes(name: str, instead: str = "") -> bytes:
+    """Return the content of a file. Raise :class:`BadInput` if it is unreadable, with ``instead`` added to the fix."""
+    try:
+        with Path(name).open("rb") as file:
+            content = file.read(LONGEST + 1)
+    except OSError as error:
+        raise BadInput(f"{name}: {error.strerror or error}", todo=f"name a file that can be read{instead}") from None
+    return content
+
+
+def read_file(name: str, instead: str = "") -> bytes:
+    """Return the content of a runbook. Raise :class:`BadInput` if the file is unreadable or is a saved plan."""
+    content = read_bytes(name, instead)
+    if is_saved_plan(content):
+        raise BadInput(
+            f"{name} is a saved plan and not a runbook", todo=f"ovnswap gate {name}, or ovnswap rehearse {name}"
+        )
+    return content
+
+
+def is_saved_plan(content: bytes) -> bool:
+    """Return whether a file claims to be a plan in JSON or YAML. The plan may still be invalid."""
+    text = decoded_ascii(content).lstrip()
+    if text.startswith("{"):
+        return bool(re.search(r'"kind"\s*:\s*"Plan"', text))
+    is_mapping = re.match(r"(?:(?:[#%].*|---)?\r?\n)*\w+:", text) is not None
+    return is_mapping and all(
+        re.search(rf"(?m)^{key}", text) for key in (r"apiVersion: *\W?ovnswap/", r"kind: *\W?Plan\b")
+    )
+
+
+def say_left_out(content: bytes, name: str) -> None:
+    """Name the chapter of a page that is not judged."""
+    if not is_program(name) and (lines := rollback(content.decode(errors="replace"))):
+        say(f"note: {name}:{lines[0]}: the rollback is not judged; to have it judged, give it a file of its own")
+
+
+def check_alone(content: bytes, name: str, label: str) -> None:
+    """Raise :class:`BadInput` for a file with several procedures, because a finding in one may not matter for the
+    other. ``label``: key of the label that places ovn-central."""
+    found = runbook.outline(content, name, label)
+    if len(found) < 2:
+        return
+    seen = f"{name} has {len(found)} procedures: {', '.join(f'{verb} from line {line}' for verb, line in found)}"
+    verbs = " or ".join(f"--verb {verb}" for verb in dict.fromkeys(verb for verb, _ in found))
+    if runbook.outline(content, name, label, "replace") != found:
+        verbs += " or --verb replace"
+    raise BadInput(seen, why="each is about a node of its own", todo=f"{verbs}, or --verb all for each by itself")
+
+
+def is_program(name: str) -> bool:
+    """Whether the file ``name`` is run, and not typed from."""
+    return bool(_command(name))
+
+
+def _command(name: str) -> list[str]:
+    if not Path(name).is_file():
+        return []
+    with Path(name).open("rb") as file:
+        return command_of(Path(name), file.read(LONGEST).decode(errors="replace"))
+
+
+def calls_others(name: str) -> bool:
+    """Whether a program that can be run here calls files beside it, which may hold its commands."""
+    return not unavailable(name) and bool(called(Path(name), read(Path(name)))[1])
+
+
+def to_fill_in(data: bytes) -> str:
+    """What somebody has to put into a script before it can be run; "" if nothing."""
+    found = re.search(
+        r"(?m)^.*\b(?:kubectl|ssh) .*?(?<![<\w])(<[A-Za-z](?:[^<>\n]*[^<>\s])?>)", data.decode(errors="replace")
+    )
+    return f"{found[1]} is to be filled in" if found else ""
+
+
+def unavailable(name: str = "") -> str:
+    """Why the program ``name``, or any, can't be run here; "" if it can. Pages and shell scripts are played."""
+    from harness.addons.runbooks.execution import script_run as scripts
+
+    return "" if name and is_played(name) else scripts.unavailable()
+
+
+def is_played(name: str) -> bool:
+    """Whether the file is a page or a shell script."""
+    return _command(name)[:1] in ([], ["bash"], ["sh"])
+
+
+ARGUMENTS = "harness.arguments"
+"""In the context's ``meta``: what stands behind ``--``."""
+
+
+class RunsPrograms(SectionCommand):
+    """A command that hands what stands behind ``--`` to the program that it runs."""
+
+    def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
+        at = args.index("--") if "--" in args else len(args)
+        ctx.meta[ARGUMENTS] = tuple(args[at + 1 :])
+        try:
+            return super().parse_args(ctx, args[:at])
+        except click.MissingParameter:
+            if at == len(args):
+                raise
+            ctx.meta[ARGUMENTS] = ()  # it stands before the file, whose name begins with a dash
+            return super().parse_args(ctx, args)

@@ -1,0 +1,118 @@
+"""Chooses the procedure of a runbook that is rehearsed, and a lab that it fits."""
+
+from __future__ import annotations
+
+from contextlib import closing
+from dataclasses import dataclass, replace
+
+import click
+from click.core import ParameterSource
+
+from harness.addons.gate.cluster_matrix import as_installed
+from harness.addons.gate.subject import as_used, other_member_leads
+from harness.addons.runbooks import reader as runbook
+from harness.cli.output import say
+from harness.cluster import DATABASES, ClusterView, Node, health
+from harness.cluster.spec import ClusterSpec
+from harness.errors import BadInput, reading
+from harness.procedures.plan import Plan
+from harness.procedures.planning import lookup
+from harness.procedures.request import Wanted
+from harness.rehearsal.case import Case
+from harness.rehearsal.lab_setup import opened
+
+
+@dataclass(frozen=True, slots=True)
+class Book:
+    """A runbook as the user named it: ``content`` and ``name`` of the file, the lab's ``node`` that it is applied to,
+    and the ``verb`` of the chosen procedure ("": the first one)."""
+
+    content: bytes
+    name: str
+    node: str
+    verb: str
+    theirs: bool = False
+    """Whether the lab copies a cluster of the user, so that server ids in the runbook are valid there."""
+    once: bool = False
+    """Whether a single run is asked for, which gives no verdict and may end before the runbook does."""
+    plan: Plan | None = None
+    """The plan, if the file is a saved plan that is to be applied to another node."""
+
+
+def lab_for(context: click.Context, asked: ClusterSpec, written: runbook.WrittenFor, node: str) -> ClusterSpec:
+    """The lab for a runbook's procedure: the cluster that the runbook describes. If the user gave the number of members
+    or spares, or a ``node`` that this cluster lacks, it is the lab of the options."""
+    sources = {context.get_parameter_source(option) for option in ("members", "spares")}
+    sized = bool(sources & {ParameterSource.COMMANDLINE, ParameterSource.ENVIRONMENT})
+    own = written.spec
+    if sized or (node and node not in own.node_names()):
+        return as_installed(own, asked)
+    return replace(own, versions=asked.versions, time_scale=asked.time_scale, begin=asked.begin)
+
+
+def in_its_lab(
+    context: click.Context, book: Book, asked: ClusterSpec, *, theirs: bool, once: bool
+) -> tuple[Wanted, ClusterSpec, bool | None]:
+    """(procedure, its lab, whether the lab is the cluster that the runbook describes). The last one is None for a lab
+    that copies the user's cluster, and for files that ``ovnswap plan`` wrote."""
+    book = replace(book, theirs=theirs, once=once)
+    with reading(book.name):
+        written = [] if theirs or book.plan else runbook.written_for(book.content, book.name, book.verb)
+        one = next((one for one in written if book.verb in ("", one.verb)), None)
+        if one is None:
+            return bound(book, asked), asked, None
+        spec = lab_for(context, asked, one, book.node)
+        return bound(book, spec), spec, bool(spec.nodes)
+
+
+def bound(book: Book, spec: ClusterSpec) -> Wanted:
+    """The procedure with the names of the lab ``spec``. Raises :class:`BadInput` if it does not fit there."""
+    with closing(opened(Case(Wanted("runbook", "remove", ""), spec))) as lab:
+        view = lab.view()
+    saved = (replace(book.plan, bound=None), ()) if book.plan else runbook.saved(book.content, book.name)
+    if saved is not None:
+        from harness.rehearsal.campaign import check_targets  # lint uses this file, and needs no rehearsal
+
+        plan = saved[0]
+        if book.verb not in ("", plan.verb):
+            raise _lacks(book)
+        if book.node:
+            plan = other_member_leads(plan, view, book.node)
+        check_targets(plan, view)
+        _check_part(book.name, plan.verb, lookup.node(view, plan.target.node), view)
+        return as_used(plan, view)
+    found = runbook.read(book.content, book.name, view, book.node, lab=not book.theirs, verb=book.verb)
+    first = next((one for one in found if book.verb in ("", one.verb)), None)
+    if first is None:
+        raise _lacks(book)
+    if len(found) > 1 and not book.verb:
+        others = " and ".join(f"--verb {verb}" for verb in dict.fromkeys(one.verb for one in found[1:]))
+        say(f"note: {book.name} has {len(found)} procedures; the first is rehearsed: {first.verb}. See also {others}")
+    _check_part(book.name, first.verb, first.node, view)
+    plan = first.beginning()
+    if first.ends and not book.once:  # a verdict must not rest on a part of the procedure
+        text, why = next((one.text, one.why) for one in first.stops if one.line == first.ends)
+        todo = "ovnswap gate judges what comes before it, and --calm tells how that goes"
+        raise BadInput(f"{book.name}:{first.ends}: can't be tried: {text[:120]}", why=why, todo=todo)
+    if first.ends:
+        say(f"note: line {first.ends} of {book.name} can't be tried: the run ends before it")
+    return as_used(plan, view)
+
+
+def _lacks(book: Book) -> BadInput:
+    return BadInput(f"{book.name} has no procedure to {book.verb} a node", todo="leave --verb out")
+
+
+def _check_part(name: str, verb: str, node: Node, view: ClusterView) -> None:
+    """Raises :class:`BadInput` if there is nothing to do: the node to add is a member already, or the one to remove is
+    none."""
+    hosts = [health.member_hosts(view, database) for database in DATABASES]
+    there = [node.address in known for known in hosts]
+    if verb == "add" and all(there):
+        others = [one.name for one in view.nodes if not any(one.address in known for known in hosts)]
+        todo = f"--node {' or '.join(others)}" if others else "--spares 1 makes a node that can come in"
+        raise BadInput(f"{name} brings in {node.name}, which is a member here", todo=todo)
+    if verb == "remove" and all(hosts) and not any(there):  # the members are not known where no server answers
+        others = [one.name for one in view.nodes if any(one.address in known for known in hosts)]
+        todo = f"--node {' or '.join(others)}"
+        raise BadInput(f"{name} takes out {node.name}, which is no member here", todo=todo)

@@ -1,0 +1,158 @@
+"""Reads a command's cluster once: from files, through a kubeconfig, or in a lab."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping
+from dataclasses import dataclass, field, replace
+from datetime import UTC, datetime
+from functools import partial
+from pathlib import Path
+
+from harness.addons.pasted.collect import made_at
+from harness.addons.pasted.reader import Text, Unread, gather, read_cluster
+from harness.cli.inputs import kubeconfig as cluster
+from harness.cli.inputs.cluster_source import ClusterSource
+from harness.cli.inputs.files import TextFiles, check_source, name_of
+from harness.cli.options.values import versions_of
+from harness.cli.output import say
+from harness.cluster import ClusterView, Fact, NodeFiles, Remark
+from harness.cluster.addresses import is_ip
+from harness.errors import BadInput, reading
+from harness.report.status import Change
+
+OLD = 2
+"""Age in hours from which an answer begins with the age of the cluster's file."""
+
+_KUBERNETES_NAME = re.compile(r"[a-z0-9]([-.a-z0-9]{0,251}[a-z0-9])?")
+
+
+@dataclass(frozen=True, slots=True)
+class ClusterSnapshot:
+    """A cluster as read-only commands see it, with the description of its source, and notes about what was assumed or
+    could not be read."""
+
+    view: ClusterView
+    words: str
+    files: Mapping[str, NodeFiles] | None = None
+    assumptions: tuple[str, ...] = ()
+    unread: tuple[Unread, ...] = ()
+    notes: tuple[str, ...] = ()
+    change: Change | None = None
+    """The run that is under way on the cluster, or was cut off."""
+    read_at: datetime | None = field(default_factory=lambda: datetime.now(UTC))
+    """When the cluster was read, by the newest cluster's file; None where no text tells."""
+    example: bool = False
+    """Whether it is a lab that nobody asked for (:attr:`ClusterSource.unnamed`)."""
+
+    @property
+    def age(self) -> str:
+        """How long ago the cluster was read; "" if that is less than :data:`OLD`, or not known."""
+        hours = (datetime.now(UTC) - self.read_at).total_seconds() / 3600 if self.read_at else 0
+        return "" if hours < OLD else f"{hours:.0f} hours" if hours < 48 else f"{hours / 24:.0f} days"
+
+
+def look(source: ClusterSource, *, partly: bool = False, whole: bool = True) -> ClusterSnapshot:
+    """Read the cluster once; a lab is made for that, and removed. ``partly`` and ``whole`` as in :func:`read`."""
+    if source.backend is None:
+        return read(source, partly=partly, whole=whole)
+    if source.is_cluster:
+        from harness.operations.history import change_on, looked_at  # loads the runner
+
+        with cluster.opened(source.options) as real:
+            view, files = looked_at(real)
+            check_names(view)
+            change = change_on(real, view)
+            return ClusterSnapshot(view, cluster.words(real), files, change=change)
+    from harness.cli.inputs import new_cluster as labs  # loads the simulator
+
+    with labs.opened(source) as lab:
+        view = lab.view()
+        files = {node.name: lab.files(node.name) for node in view.nodes}
+        return ClusterSnapshot(view, source.words(), files, example=source.unnamed)
+
+
+def read(source: ClusterSource, *, partly: bool = False, whole: bool = True) -> ClusterSnapshot:
+    """The cluster from the files of ``--from`` and of the single options. Each file is recognised by its content.
+    ``partly``: one server's status is enough. Unless all files have to be ``whole``, damaged ones are left out."""
+    options, files, names = source.options, TextFiles(), ", ".join(map(name_of, source.files))
+    given = [("", path) for path in source.files]
+    given += [("--pods", options.pods)] if options.pods else []
+    given += [("--status", path) for path in options.status_files]
+    given += [("--nodes", options.nodes)] if options.nodes else []
+    texts: list[Text] = []
+    unreadable: list[tuple[str, BadInput]] = []
+    for option, path in given:
+        try:
+            texts.append(Text(f"{option} {name_of(path)}".strip(), files.read(path, option)))
+        except BadInput as error:
+            if option or not Path(path).exists():
+                if option or "." in path or not _KUBERNETES_NAME.fullmatch(path):
+                    raise
+                todo = f"If {path} is a node: a plan has one, right behind its verb, and status shows all"
+                raise BadInput(f"there is no file {path}", todo=f"name a file. {todo}") from None
+            unreadable.append((name_of(path), error))
+    for text in texts:
+        check_source(text.content, text.name)
+    listed = [part.strip() for part in options.node_ips.split(",")] if options.node_ips else None
+    if strange := [part for part in listed or () if not is_ip(part)]:
+        raise BadInput(f"--node-ips: {strange[0]!r} is no IP address", todo="--node-ips 172.18.0.3,172.18.0.4")
+    combine = partial(read_cluster, namespace=options.namespace, node_ips=listed, partly=partly)
+    with reading(names or "the pasted text"):
+        try:
+            known = combine(texts)
+        except BadInput as error:
+            damage = {} if whole else {text: wrong for text in texts if (wrong := _damage(text))}
+            if len(damage) in (0, len(texts)):  # most likely the unreadable file was to have what is missing
+                raise (unreadable[0][1] if unreadable else error) from None
+            known = combine([text for text in texts if text not in damage])
+            unreadable += [(text.name, wrong) for text, wrong in damage.items()]
+    for _, wrong in unreadable:
+        say(f"not read: {wrong.seen}")
+    remarks = (Remark(name, wrong.seen.removeprefix(name).lstrip(",: ")) for name, wrong in unreadable)
+    releases = {Fact.KUBERNETES: options.kubernetes, Fact.KUBE_OVN: options.kube_ovn}
+    view = replace(
+        known.view,
+        versions=versions_of(options, known.view.versions),
+        unknown=known.view.unknown - {fact for fact, release in releases.items() if release is not None},
+        remarks=(*known.view.remarks, *remarks),
+    )
+    check_names(view)
+    made, name = max(((at, one.name) for one in texts if (at := made_at(one.content))), default=(None, ""))
+    found = ClusterSnapshot(view, names or "pasted text", known.files, known.assumptions, known.unread, read_at=made)
+    note = f"{name} is {found.age} old: run collect.sh again right before you change anything"
+    return replace(found, notes=(note,)) if found.age else found
+
+
+def _damage(text: Text) -> BadInput | None:
+    """The error that ``text`` causes by itself, whatever the other texts say."""
+    try:
+        gather([text])
+    except BadInput as error:
+        return error
+    return None
+
+
+def told(found: ClusterSnapshot) -> list[str]:
+    """What the cluster was read from, what could not be read, and what was assumed in its place."""
+    unread = [f"not read: {one.name}, line {one.line}: {one.cause}: {one.text}" for one in found.unread]
+    assumed = [f"assumed: {'; '.join(found.assumptions)}"] if found.assumptions else []
+    return [f"from: {found.words}", *(f"note: {words}" for words in found.notes), *unread, *assumed]
+
+
+def say_assumptions(found: ClusterSnapshot) -> None:
+    """:func:`told` on stderr, for results that have no place for it."""
+    for line in told(found):
+        say(line)
+
+
+def check_names(view: ClusterView) -> None:
+    """Raises :class:`BadInput` for names that Kubernetes does not allow, because names become part of commands."""
+    for kind, names in (("node", [n.name for n in view.nodes]), ("pod", [p.name for p in view.pods])):
+        for name in names:
+            if not _KUBERNETES_NAME.fullmatch(name):
+                raise BadInput(
+                    f"{name!r} is no {kind} name",
+                    why="lower-case letters, digits, - and .",
+                    todo="paste the lines as kubectl prints them",
+                )

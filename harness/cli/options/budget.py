@@ -1,0 +1,31 @@
+"""How much is tried: ``--time-budget``, and ``--at-least``, which holds whatever the time budget."""
+
+from __future__ import annotations
+
+import re
+
+import click
+
+from harness.errors import BadInput, ExitCode
+from harness.rehearsal.receipt import ALL, EXTENTS, FIRST_ROUND
+
+at_least_option = click.option(
+    "--at-least",
+    type=click.Choice((FIRST_ROUND, ALL)),
+    help="Exit with code 7 if less was tried (1 with --check). first-round means each fault type at each step.",
+)
+
+
+def enough(code: ExitCode, tried: str, least: str | None) -> ExitCode:
+    """``code``, unless all is well so far and less than ``least`` was ``tried``."""
+    short = least is not None and EXTENTS.index(tried) < EXTENTS.index(least)
+    return ExitCode.INCONCLUSIVE if short and code is ExitCode.OK else code
+
+
+def seconds_of(text: str) -> float:
+    """``90``, ``90s``, ``5m`` or ``1h`` in seconds. Raises :class:`BadInput` for anything else, and for nothing."""
+    match = re.fullmatch(r"([0-9]+(?:\.[0-9]+)?)([smh]?)", text.strip())
+    seconds = float(match[1]) * {"": 1, "s": 1, "m": 60, "h": 3600}[match[2]] if match else 0.0
+    if seconds <= 0:
+        raise BadInput(f"{text!r} is no time budget", why="a number above 0, with s, m or h", todo="--time-budget 60s")
+    return seconds

@@ -1,0 +1,53 @@
+"""Completes the names of nodes in a shell, from the cluster that the command line or the environment names."""
+
+from __future__ import annotations
+
+import os
+from contextlib import suppress
+from pathlib import Path
+
+import click
+from click.shell_completion import split_arg_string
+
+from harness.cli.options.values import ClusterOptions
+from harness.errors import OvnswapError
+
+USUAL_FILE = "cluster.txt"
+"""Is read if no cluster is named yet: files stand behind the node, so they are typed later."""
+
+
+def members(context: click.Context, _parameter: click.Parameter, beginning: str) -> list[str]:
+    """The nodes that have ovn-central's label or its pod."""
+    return [name for name, is_member in _nodes(context).items() if is_member and name.startswith(beginning)]
+
+
+def others(context: click.Context, _parameter: click.Parameter, beginning: str) -> list[str]:
+    """The nodes that may come in."""
+    return [name for name, is_member in _nodes(context).items() if not is_member and name.startswith(beginning)]
+
+
+def _nodes(context: click.Context) -> dict[str, bool]:
+    """Whether each node is a member, by its name. Nothing if the cluster can't be read: a shell has no place for an
+    error. A real cluster is asked only if it is named twice, as for any command, and none of its pods is entered."""
+    from harness.addons.pasted.reader import Text, read_cluster
+    from harness.cli.inputs.files import TextFiles
+    from harness.cluster import CENTRAL
+
+    line = split_arg_string(os.environ.get("COMP_WORDS", ""))  # click leaves out what stands behind the cursor
+    behind = [word.partition("=")[2] or word for word in line[1:] if word.partition("=")[2] or word[:1] != "-"]
+    options = ClusterOptions.of({name: value for name, value in context.params.items() if value is not None})
+    named = [*options.froms, *options.files, *behind]
+    files = [name for name in dict.fromkeys(named) if os.path.isfile(name) and Path(name) != context.params.get("path")]
+    with suppress(OvnswapError, ImportError):
+        if options.backend == "kube":
+            from harness.executors.kube import discovery
+            from harness.executors.kube.executor import open_api
+
+            api, uid = open_api(options.kubeconfig, options.kube_context, options.allow_cluster)
+            key, value = discovery.find(api, uid, options.namespace).label
+            found = (node["metadata"] for node in api.read("core", "list_node")["items"])
+            return {meta["name"]: meta.get("labels", {}).get(key) == value for meta in found}
+        view = read_cluster([Text(name, TextFiles().read(name, "")) for name in files or [USUAL_FILE]]).view
+        inside = {node.name for node in view.labelled()} | {pod.node for pod in view.pods_of(CENTRAL)}
+        return {node.name: node.name in inside for node in view.nodes}
+    return {}

@@ -1,0 +1,109 @@
+"""Command-line handling of Python procedures: the ``--procedure`` option, and ``package.module:function`` as a verb.
+
+This module and ``ovnswap gate`` are the only places that turn a name into code that can be imported.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable
+from dataclasses import replace
+from pathlib import Path
+
+import click
+
+from harness.cli.options.common import ProcedureName
+from harness.cluster.run_record import RunRecord
+from harness.errors import BadInput
+from harness.procedures.plan import BUILT_IN, is_python_procedure
+from harness.procedures.python_procedure import VERBS, ProcedureNotNamed, PythonProcedure, infer_verb
+from harness.procedures.request import Wanted
+
+continue_with_option = click.option(
+    "--procedure",
+    type=ProcedureName("guarded"),
+    metavar="guarded|MODULE:FUNCTION",
+    help="Plan the remaining steps with this procedure. Required if the run used a Python procedure.",
+)
+"""The ``--procedure`` option of the commands that continue a recorded run."""
+
+
+def check_not_file_reference(argument: str) -> None:
+    """Raise :class:`BadInput` with the right spelling if ``argument`` has the form ``procs/ours.py:remove``."""
+    match = re.fullmatch(r"(?:\./)?([\w/]+\.py|\w+/[\w/]+):(\w+)", argument)
+    if match and not Path(argument).exists() and Path(match[1]).with_suffix(".py").is_file():
+        module = match[1].removesuffix(".py").strip("/").replace("/", ".")
+        why = "a procedure is named by its module, relative to the current directory"
+        raise BadInput(f"invalid procedure {argument}", why=why, todo=f"use {module}:{match[2]}")
+
+
+def expand_procedure_argument(args: list[str], commands: Iterable[click.Command]) -> list[str]:
+    """Rewrite ``module:function NODE [--verb VERB]`` as ``VERB NODE --procedure module:function``.
+
+    Only the first positional argument is considered, so an option value such as ``--context user:admin`` is never
+    imported. ``commands`` are the subcommands, which define the options that take a value.
+    """
+    options = (param for command in commands for param in command.params if isinstance(param, click.Option))
+    takes_value = {"--verb", *(flag for option in options if not option.is_flag for flag in option.opts)}
+    rest, name, verb = list[str](), None, ""
+    words = iter(args)
+    for word in words:
+        if word == "--verb" or word.startswith("--verb="):
+            verb = word.partition("=")[2] or next(words, "")
+        elif word in takes_value:
+            rest += [word, *([value] if (value := next(words, None)) is not None else [])]
+        elif name is None and not word.startswith("-"):
+            name = word
+        else:
+            rest.append(word)
+    if name is None or Path(name).is_file():
+        return args
+    check_not_file_reference(name)
+    module, _, function = name.partition(":")
+    if module in BUILT_IN and function in VERBS:
+        name, verb = module, verb or function
+    elif is_python_procedure(name):
+        verb = PythonProcedure.from_argument(name).resolve_verb(verb)
+    else:
+        return args
+    if any(word.partition("=")[0] == "--procedure" for word in rest):
+        raise BadInput("two procedures are named", todo="remove --procedure")
+    return [verb, "--procedure", name, *rest]
+
+
+def bind_procedure(wanted: Wanted) -> Wanted:
+    """Import the Python procedure that the user named for ``wanted``, and check that it supports the given options."""
+    if not is_python_procedure(wanted.procedure):
+        return wanted
+    function = PythonProcedure.from_argument(wanted.procedure)
+    accepts_options = function.accepts_options(function.resolve_verb(wanted.verb))
+    if wanted.from_kubernetes:
+        raise BadInput("--from-kubernetes is not supported with a Python procedure", todo="remove the option")
+    if not accepts_options and (wanted.accept_stall or wanted.mend or wanted.at_once):
+        seen = f"{function} cannot receive --accept-stall, --mend or --agents-at-once"
+        raise BadInput(seen, why="it has no options parameter", todo="add the parameter, or remove the option")
+    return replace(wanted, function=function)
+
+
+def request_to_continue(record: RunRecord, procedure: str | None, command: str) -> Wanted:
+    """Return the request that continues a recorded run. ``procedure`` is the value of ``--procedure`` for ``command``.
+
+    Anyone who can edit the Lease or the journal controls the record. The procedure in it is therefore never imported.
+    """
+    wanted = Wanted.of(record)
+    if procedure is None:
+        if is_python_procedure(record.procedure):
+            raise ProcedureNotNamed(
+                f"the run used the Python procedure {record.procedure}",
+                why="ovnswap imports only code that you name on the command line",
+                todo=f"ovnswap {command} --procedure {record.procedure}; "
+                f"to use the built-in procedure instead: ovnswap {command} --procedure guarded",
+            )
+        return wanted
+    if not is_python_procedure(procedure):
+        return replace(wanted, procedure=procedure)
+    function = PythonProcedure.from_argument(procedure)
+    if procedure != record.procedure and infer_verb(function.function) not in ("", record.verb):
+        raise BadInput(f"{procedure} cannot continue {record.words}", todo=f"name a procedure for {record.verb}")
+    function.accepts_options(function.resolve_verb(record.verb))
+    return replace(wanted, procedure=procedure, function=function)

@@ -1,0 +1,148 @@
+"""The options of every command that carries out a plan, and their values."""
+
+from __future__ import annotations
+
+import os
+import shlex
+from dataclasses import dataclass
+from datetime import UTC, datetime
+from pathlib import Path
+
+import click
+import platformdirs
+from click.core import ParameterSource
+
+from harness.cli.help_text import RARELY
+from harness.cli.options.common import DIRECTORY, FILE, PATH, output_options, section, together
+from harness.cli.output import check_writable
+from harness.operations.stop_control import Conditions
+from harness.runner import Pace
+
+_TRACES = ("report", "journal", "backups", "path", "form", "yes")
+"""Options that say nothing of what is done."""
+
+traces_options = together(
+    output_options("text", "json"),
+    click.option(
+        "--report",
+        type=FILE,
+        metavar="FILE.html",
+        help="Write the run as one page there: what was done, and what the cluster showed meanwhile.",
+    ),
+    click.option(
+        "--backups",
+        type=DIRECTORY,
+        metavar="DIRECTORY",
+        help="kube: where copies of the databases go. Default: beside the journal.",
+    ),
+    click.option("-y", "--yes", is_flag=True, help="kube: do not ask for confirmation."),
+    section(
+        RARELY,
+        click.option("--journal", type=PATH, metavar="PATH", help="Append to this journal."),
+        click.option(
+            "--pace",
+            type=click.FloatRange(0, 3600),
+            default=0.0,
+            metavar="SECONDS",
+            help="Cluster seconds between two steps: an operator who reads and types.",
+        ),
+    ),
+)
+"""Where a run's traces go, and how it is confirmed."""
+
+control_options = together(
+    click.option(
+        "--stop-on",
+        type=click.Choice(("no-majority", "finding")),
+        multiple=True,
+        help="Stop at the next safe point when a database has no majority, or something new is wrong. Exit code 4.",
+    ),
+    click.option(
+        "--no-writes",
+        is_flag=True,
+        help="kube: do not measure how long writes wait, by a key of its own in NB_Global and SB_Global.",
+    ),
+    click.option(
+        "--max-stall",
+        type=click.FloatRange(1, 3600),
+        metavar="SECONDS",
+        help="Stop at the next safe point when a write has waited for so long. Exit code 4.",
+    ),
+    click.option("--step", "ask", is_flag=True, help="Ask before each step that changes something."),
+    click.option(
+        "--until",
+        metavar="STEP",
+        help="Stop at the first safe point from that step on: its number, or words of its title. Exit code 4.",
+    ),
+    click.option(
+        "--require-rehearsal",
+        "rehearsal",
+        type=FILE,
+        metavar="RECEIPT",
+        help="kube: only if this receipt is of the same plan, and everything was tried and passed.",
+    ),
+    click.option(
+        "--dry-run",
+        type=click.Choice(("server",)),
+        help="kube: only ask the API server whether it would take the plan's patches.",
+    ),
+)
+"""When a run ends early."""
+
+
+@dataclass(frozen=True, slots=True)
+class Run:
+    """How a run is done, and where its traces go. ``command`` is what was typed, without where the traces go."""
+
+    command: str
+    stamp: str
+    journal: Path | None
+    backups: Path | None
+    yes: bool
+    pace: Pace
+    form: str | None
+    path: Path | None
+    report: Path | None
+    conditions: Conditions
+    rehearsal: Path | None
+    dry_run: str | None
+    no_writes: bool
+
+    @classmethod
+    def of(cls, context: click.Context) -> Run:
+        """From the command's options. Raises :class:`BadInput` for a file that can't be written."""
+        given = context.params
+        check_writable(given["path"])
+        check_writable(given["report"])
+        stops = ("no-majority" in given["stop_on"], "finding" in given["stop_on"])
+        ends = Conditions(given["until"] or "", given["ask"], given["max_stall"] or 0.0, *stops)
+        stamp = f"{datetime.now(UTC):%Y%m%d-%H%M%S}-{os.getpid()}"
+        own = ("journal", "backups", "yes", "form", "path", "report", "rehearsal", "dry_run", "no_writes")
+        return cls(typed(context), stamp, pace=Pace(given["pace"]), conditions=ends, **{one: given[one] for one in own})
+
+    def run_id(self, backend: str) -> str:
+        """Names the run, in its journal and on the cluster's lock."""
+        return f"{backend}-{self.stamp}"
+
+    def journal_path(self, backend: str) -> Path:
+        """Where it was asked for, or a directory for each run where the system keeps what programs remember."""
+        return self.journal or state_directory() / self.run_id(backend) / "journal.jsonl"
+
+
+def state_directory() -> Path:
+    """The directory that has a folder for each run of this user on this machine."""
+    return platformdirs.user_state_path("ovnswap")
+
+
+def typed(context: click.Context) -> str:
+    """The command as it was given, without the options for its traces and without ``--yes``."""
+    words = context.command_path.split()[1:]
+    words = ["ovnswap", *(word for word in words if word != "saved")]
+    for one in context.command.params:
+        value = context.params.get(one.name or "")
+        if context.get_parameter_source(one.name or "") is not ParameterSource.COMMANDLINE or one.name in _TRACES:
+            continue
+        for single in value if isinstance(value, tuple) else (value,):
+            words += [one.opts[0]] if isinstance(one, click.Option) else []
+            words += [] if isinstance(single, bool) else [str(single)]
+    return shlex.join(words)

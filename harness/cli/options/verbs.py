@@ -1,0 +1,187 @@
+"""The verbs of ``plan``, ``apply`` and their like: the changes and recoveries that can be asked for, or a saved plan in
+their place. Options may stand before or after the verb."""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Callable
+from dataclasses import dataclass, replace
+from difflib import get_close_matches
+from functools import partial
+from pathlib import Path
+
+import click
+
+from harness.cli.help_text import SectionCommand, SectionGroup
+from harness.cli.inputs.files import TextFiles, check_subject, name_of, saved_plan
+from harness.cli.options.common import Decorator, file_names, procedure_options, recovery_options, removal_options
+from harness.cli.options.completion import members, others
+from harness.cli.options.procedure import bind_procedure, expand_procedure_argument
+from harness.cli.options.values import Options
+from harness.cluster.backup_file import read_backup
+from harness.cluster.spec import ClusterSpec
+from harness.errors import BadInput, reading
+from harness.procedures.plan import load
+from harness.procedures.request import Wanted
+
+VALUE_OF = "--verb"
+"""Option whose value may be a word like ``remove``, which is not the verb then."""
+
+
+class VerbGroup(SectionGroup):
+    """Brings the verb to the front: ``plan --pods FILE remove NODE`` is ``plan remove NODE --pods FILE``."""
+
+    command_class = SectionCommand
+    otherwise = ""
+    """Name of a hidden command for arguments without a verb, used if :meth:`recognise` accepts one of them."""
+
+    def recognise(self, _argument: str) -> bool:
+        """Whether an argument is one for :attr:`otherwise`."""
+        return False
+
+    def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
+        args = args if ctx.resilient_parsing else expand_procedure_argument(args, self.commands.values())
+        subjects = [at for at, word in enumerate(args) if word in self._verbs or self.recognise(word)]
+        if args[:1] == ["-f"] and subjects == [1] and args[1] not in self._verbs:  # as with kubectl apply -f
+            raise BadInput("-f names a file to write", todo=f"ovnswap {self.name} {shlex.join(args[1:])}")
+        if args and args[0] not in self.commands:
+            is_option = args[0].startswith("-")
+            verbs = [at for at, arg in enumerate(args) if arg in self._verbs and args[max(0, at - 1)] != VALUE_OF]
+            if not verbs and any(map(self.recognise, args if is_option else args[:1])):
+                args = [self.otherwise, *args]
+            elif verbs and is_option:
+                args = [args[verbs[0]], *args[: verbs[0]], *args[verbs[0] + 1 :]]
+        return super().parse_args(ctx, args)
+
+    def resolve_command(
+        self, ctx: click.Context, args: list[str]
+    ) -> tuple[str | None, click.Command | None, list[str]]:
+        """Explains a wrong word before click does: it may be a file in the wrong place, or the misspelt name of one."""
+        verbs, word = self._verbs, args[0]
+        if word not in self.commands and not self.otherwise and Path(word).exists():
+            ctx.fail(f"a file stands last: {ctx.command_path} {'|'.join(verbs)} NODE {word}")
+        if word not in self.commands and not get_close_matches(word, verbs):
+            file = f"there is no file {word!r}, nor is it" if self.otherwise else f"{word!r} is not"
+            ctx.fail(f"{file} one of {', '.join(verbs)}")
+        return super().resolve_command(ctx, args)
+
+    @property
+    def _verbs(self) -> list[str]:
+        return [name for name, command in self.commands.items() if not command.hidden]
+
+
+PLANS = (".json", ".yaml", ".yml")
+"""Endings of saved plans."""
+
+
+class PlanGroup(VerbGroup):
+    """A group of verbs that also takes a saved plan in place of a verb."""
+
+    otherwise = "saved"
+
+    def recognise(self, argument: str) -> bool:
+        return argument.lower().endswith(PLANS)
+
+
+class FileGroup(PlanGroup):
+    """A :class:`PlanGroup` that takes any file, and ``-``. ``endings`` tell a misspelt file name from a verb."""
+
+    endings: tuple[str, ...] = PLANS
+
+    def recognise(self, argument: str) -> bool:
+        if argument.startswith("-"):
+            return argument == "-"
+        return "/" in argument or argument.lower().endswith(self.endings) or Path(argument).is_file()
+
+
+# -- the changes that can be asked for ---------------------------------------------------------------------------------
+
+_node = partial(click.argument, "node", metavar="NODE", shell_complete=members)
+
+VERBS: dict[str, tuple[str, tuple[Decorator, ...]]] = {
+    "remove": ("Take NODE out of ovn-central.", (_node(), removal_options)),
+    "add": ("Bring NODE into ovn-central.", (_node(shell_complete=others),)),
+    "replace": (
+        "Put another node in OLD's place. Adds first if OLD lives, removes first if it is dead.",
+        (
+            _node(metavar="OLD"),
+            click.option(
+                "--with", "spare", metavar="NEW", shell_complete=others, help="The node that comes in.  [required]"
+            ),
+        ),
+    ),
+    "readdress": ("Bring NODE in again after its address has changed.", (_node(),)),
+    "repair": ("Give a damaged member a new copy from the others.", (_node(),)),
+    "restore": (
+        "Replace the rows of nb or sb by those of the backup FILE.",
+        (
+            _node(metavar="FILE", shell_complete=file_names),
+            click.option("--database", "spare", type=click.Choice(("nb", "sb")), help="Refuse a backup of the other."),
+        ),
+    ),
+    "recover": ("Build the databases anew when most members are lost. Takes the last copy.", (recovery_options,)),
+}
+"""Each change's help, and its own arguments and options."""
+
+
+@dataclass(frozen=True, slots=True)
+class ChangeOptions(Options):
+    """The nodes of a change, and how it is to be made."""
+
+    node: str = ""
+    spare: str | None = None
+    gone: tuple[str, ...] = ()
+    copy: str = ""
+    from_kubernetes: bool = False
+    procedure: str = "guarded"
+    accept_stall: bool = False
+    mend: bool = False
+    agents_at_once: int | None = None
+
+
+def add_verbs(group: click.Group, options: Decorator, carry_out: Callable[..., None]) -> None:
+    """Give ``group`` a subcommand for each of :data:`VERBS`, which takes ``options`` besides. ``carry_out`` gets the
+    context, the change that is wanted, and all options by their names."""
+    for name, (words, own) in VERBS.items():
+
+        def command(context: click.Context, /, *, verb: str = name, files: tuple[str, ...], **_: object) -> None:
+            given = ChangeOptions.of(context.params)
+            spare = given.spare or ""
+            if verb == "replace" and not spare:  # a word behind OLD that names no file is most likely the new node
+                meant = [one for one in files if not Path(one).exists() and one not in ("with", "by", "to")]
+                todo = f"--with {meant[0] if meant else 'NEW'}; ovnswap status shows which nodes are no members"
+                raise BadInput("Missing option '--with'", todo=todo)
+            if verb == "replace" and Path(spare).suffix and Path(spare).is_file():
+                raise BadInput(f"{spare} is a file, and no new node is named", todo=f"--with NEW {spare}")
+            wanted = Wanted(given.procedure, verb, given.node or given.copy, spare, given.accept_stall, gone=given.gone)
+            at_once, leaves = given.agents_at_once or 0, given.from_kubernetes
+            wanted = replace(wanted, at_once=at_once, from_kubernetes=leaves, mend=given.mend)
+            carry_out(context, bind_procedure(wanted), **context.params)
+
+        for option in (click.pass_context, options, procedure_options, *reversed(own)):
+            command = option(command)
+        group.command(name, help=words)(command)
+
+
+def add_saved(group: click.Group, options: Decorator, carry_out: Callable[..., None], words: str) -> None:
+    """Give ``group``, a :class:`PlanGroup`, the subcommand for a saved plan; ``words`` are its help."""
+
+    def saved(context: click.Context, /, file: str, **values: object) -> None:
+        text = TextFiles().read(file, "plan")
+        check_subject(text, file, f"{group.name} remove|add|replace NODE")
+        with reading(name_of(file)):
+            plan = load(saved_plan(text), name_of(file))
+        carry_out(context, replace(Wanted.like(plan), saved=plan), plan=plan, **values)
+
+    command = click.argument("file", metavar="PLAN.json")(options(click.pass_context(saved)))
+    group.command("saved", help=words, hidden=True)(command)
+
+
+def lab_for(wanted: Wanted | None, spec: ClusterSpec) -> ClusterSpec:
+    """``spec``, with what ``wanted`` needs: a backup is put back into the installation that it is of.
+
+    Raises :class:`BadInput` for a file that is no backup.
+    """
+    if wanted is None or wanted.verb != "restore":
+        return spec
+    return replace(spec, mac_prefix=read_backup(Path(wanted.node)).identity)

@@ -1,1 +1,0 @@
-"""The subcommands of ``ovnswap``; :mod:`harness.cli` puts them together."""

@@ -1,6 +1,0 @@
-"""What can be said of a runbook without running it."""
-
-from harness.lint.base import ERROR, NOTE, WARNING, Finding, Rule
-from harness.lint.rules import CAUSES, LINES, RULES, WAITS, lint
-
-__all__ = ["CAUSES", "ERROR", "LINES", "NOTE", "RULES", "WAITS", "WARNING", "Finding", "Rule", "lint"]

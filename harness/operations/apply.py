@@ -1,0 +1,300 @@
+"""``ovnswap apply`` on a real cluster: checks permissions, takes the lock, shows the plan, asks for confirmation, then
+runs it."""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import ExitStack, closing, contextmanager
+from dataclasses import dataclass, field, replace
+from functools import cache
+from typing import TYPE_CHECKING, cast
+
+import click
+
+from harness.cli.inputs import kubeconfig as cluster
+from harness.cli.options.run import Run
+from harness.cli.options.values import ClusterOptions
+from harness.cli.output import say, write
+from harness.cluster import CENTRAL, ClusterView, preflight
+from harness.cluster.addresses import is_ip
+from harness.cluster.database_copy import Look, with_backups
+from harness.cluster.preflight import OK, REFUSED, Check
+from harness.cluster.run_record import DONE, STOPPED, RunRecord
+from harness.errors import BadInput, ExitCode, Interrupted, OvnswapError, Refused, StoppedSafe
+from harness.executor import LabExecutor, Reply
+from harness.operations.capabilities import check_capabilities, helper_nodes, helper_pods, stops_central
+from harness.operations.execution import RunJournal, Target, record_of, reporter_of, run
+from harness.operations.replan import plan_anew, require_rehearsal
+from harness.operations.stop_control import RunControl, gently
+from harness.procedures.diagnosis import forbidding, plan_checks
+from harness.procedures.diagnosis.conditions import access
+from harness.procedures.plan import Plan
+from harness.procedures.planning.assumptions import check_assumptions
+from harness.procedures.planning.validation import label_of_others
+from harness.procedures.request import Wanted
+from harness.procedures.steps import Kick, Label, PauseRollout, Remove, Scale, SetEnv, SetMinReadySeconds, Unlabel
+from harness.rehearsal.durations import durations
+from harness.report.plan_text import plan_lines
+from harness.report.run_outcome import Outcome
+from harness.report.text import checklist
+from harness.runner.write_probe import ClusterWrites
+
+if TYPE_CHECKING:
+    from harness.executors.kube.executor import KubernetesExecutor
+    from harness.executors.kube.lease import Lock
+
+PASSING = (
+    "LEADER",
+    "MAJORITY",
+    "PODS",
+    "ALIVE",
+    "Q-STRICT",
+    "ROLLOUT",
+    "leader-alone",
+    "no-connection",
+    access.EXEC_FAILED,
+)
+"""Checks that refuse a plan for what may be over in a moment."""
+SETTLES_IN = 90.0
+"""Seconds that a resumed run waits until the checks of :data:`PASSING` are over."""
+
+RESTART_BACKOFF = 300.0
+"""The longest restart back-off in seconds. A resumed run waits this much longer for a member that it added."""
+
+ROLES = ("observe", "operate", "clean")
+
+
+@dataclass
+class Session:
+    """Work on one cluster while nobody else may change it."""
+
+    executor: KubernetesExecutor
+    lock: Lock
+    _journal: RunJournal
+    _how: Run
+    _pods: ExitStack = field(default_factory=ExitStack)
+    """Deletes the helper pods that a plan keeps running."""
+
+    def carry_out(
+        self,
+        wanted: Wanted,
+        saved: Plan | None = None,
+        ends: Callable[[ClusterView, Plan], bool] | None = None,
+        until: str = "",
+        patience: float = 0.0,
+        back: bool = False,
+    ) -> Outcome:
+        """Make the plan, show it, ask, and run it.
+
+        ``saved`` is a plan that it has to be; ``ends`` says before each step whether to end there, which is when
+        ``until`` is so, in words. For ``patience`` seconds it waits for what a run that was cut off leaves behind: an
+        election, or a pod that restarts. ``back``: it undoes an earlier run."""
+        from harness.executors.kube import ovsdb_commands, pod_exec
+
+        executor, how, journal = self.executor, self._how, self._journal
+        if how.conditions.stall and how.no_writes:
+            raise BadInput("--max-stall is measured by writes, and --no-writes forbids them", todo="leave out one")
+        if how.conditions.stall and wanted.verb == "restore":
+            raise BadInput("--max-stall is measured by writes, and a restore would undo them", todo="leave it out")
+        quiet = how.no_writes or wanted.verb == "restore"
+        view, made, control, nodes = self._confirmed(wanted, saved, patience, until)
+        self._pods.enter_context(helper_pods(executor, made, nodes))
+        journal.control = control
+        if ends is not None:
+            control.ends = lambda now: until if ends(now, made) else ""
+        record = replace(record_of(how, "kube", made, view), back=back)
+        journal.about = {**record.as_dict(), "cluster": executor.installation.uid, "plan": made.as_dict()}
+        before = self.lock.runs
+        if not made.refusals:
+            self.lock.note(record)
+
+        def run_in(pod: str, command: Sequence[str], seconds: float) -> Reply:
+            place = pod_exec.Place(executor.installation.namespace, pod, executor.installation.container)
+            return ovsdb_commands.reply(pod_exec.run(executor.api, place, command, seconds))
+
+        with gently(control):
+            reporter = reporter_of(made, control, view, journal.path)
+            writes = ClusterWrites(cast(LabExecutor, executor), self.lock.run_id, run_in, self.lock.check)
+            target = Target(
+                cast(LabExecutor, executor) if quiet else writes, "kube", cluster.words(executor), self.lock
+            )
+            try:
+                outcome = run(target, made, journal, reporter, how.pace, control)
+            finally:
+                for by_hand in writes.remove_key():
+                    say(f"a key of ours may be left, which disturbs nobody; to remove it: {by_hand}")
+        if executor.api.changed or outcome.error is None:
+            self.lock.note(_ended(record, outcome))
+        else:  # it has changed nothing: what an earlier run has left stands
+            self.lock.remember(before)
+        return outcome
+
+    def _confirmed(
+        self, wanted: Wanted, saved: Plan | None, patience: float, until: str
+    ) -> tuple[ClusterView, Plan, RunControl, list[str]]:
+        """The plan to which the operator has agreed. After a run was cut off, the rollout may go on and take pods away
+        while the operator reads; so with ``patience`` the plan is made anew until it is still the right one."""
+        while True:
+            view, made, files = self._planned(wanted, saved, patience)
+            if self._how.rehearsal is not None:
+                require_rehearsal(made, self._how.rehearsal)
+            check_release(made, view)
+            # A partially applied change should proceed as far as it can, unless it would stop ovn-central.
+            is_probed = not made.refusals and (stops_central(made) or not (patience or until))
+            probes = check_capabilities(self.executor, made, view, files) if is_probed else []
+            if self._how.dry_run is not None:
+                checks = [*made.refusals, *probes, *try_out(self.executor, made)]
+                write(checklist(checks), None)
+                wrong = any(check.verdict == preflight.REFUSED for check in checks)
+                raise click.exceptions.Exit(ExitCode.REFUSED if wrong else ExitCode.OK)
+            made = replace(made, checks=(*made.checks, *(check for check in probes if check.verdict == REFUSED)))
+            control = RunControl(made, self._how.conditions, say)
+            # What a run that was cut off has left apart is what its rest mends: no warning, and nothing to type.
+            shown = [check for check in made.checks if not patience or check.id != "DRIFT"]
+            confirm(replace(made, checks=tuple(shown)), self.executor, self._how.yes, until)
+            if not patience or made.refusals or self._planned(wanted, saved, patience)[1].digest == made.digest:
+                return view, made, control, helper_nodes(made, view, files) if is_probed and not made.refusals else []
+            say("the cluster has changed meanwhile: the plan is made anew")
+
+    def _known_view(self, wanted: Wanted, deadline: float) -> ClusterView:
+        """Poll until the state is known or the deadline passes. Exec can fail briefly while pods restart."""
+        view = self.executor.view()
+        if (unknown := access.unknown_state(view, wanted.gone)) is not None and self.executor.now() < deadline:
+            say(f"waiting, for up to {deadline - self.executor.now():.0f} s: {unknown.seen} ({unknown.why})")
+        while access.unknown_state(view, wanted.gone) is not None and self.executor.now() < deadline:
+            self.executor.sleep(2.0)
+            view = self.executor.view()
+        return view
+
+    def _planned(self, wanted: Wanted, saved: Plan | None, patience: float) -> tuple[ClusterView, Plan, Look]:
+        deadline, told = self.executor.now() + patience, False
+        while True:
+            files = cache(self.executor.files)
+            for _ in range(2):  # files are read after the look: with later writes they seem to be ahead of the leader
+                view = with_backups(self._known_view(wanted, deadline), self.lock.runs)
+                made = plan_anew(wanted, saved, view, files, self.executor.installation.uid)
+                if all(check.id != "LAST-COPY" for check in made.refusals):
+                    break
+            new = view.node(made.new.node) if patience and made.new is not None else None
+            joining = new is not None and plan_checks.is_joining_member_restarting(view, new)
+            backoff = RESTART_BACKOFF if joining and any(check.id == "MEMBER" for check in made.refusals) else 0.0
+            transient = (*PASSING, "MEMBER") if backoff else PASSING
+            passing = made.refusals and all(check.id in transient for check in made.refusals)
+            if not passing or self.executor.now() >= deadline + backoff:
+                return view, made, files
+            if not told:
+                say(f"waiting, for up to {patience + backoff:.0f} s: {made.refusals[0].seen}")
+            told = True
+            self.executor.sleep(2.0)
+
+
+@contextmanager
+def session(options: ClusterOptions, how: Run) -> Iterator[Session]:
+    """See that the whole run is allowed, and keep everybody else off the cluster meanwhile."""
+    path = how.journal_path("kube")
+    with (
+        closing(RunJournal(path)) as journal,
+        cluster.opened(options, backups=how.backups or path.parent / "backups", changes=True) as executor,
+        ExitStack() as pods,
+    ):
+        say(f"on: {cluster.words(executor)}")
+        yield Session(executor, prepare(executor, how.run_id("kube")), journal, how, pods)
+    say(f"journal: {path}")
+
+
+def prepare(executor: KubernetesExecutor, run_id: str) -> Lock:
+    """See that everything the run will do is allowed, and that nobody else is at it.
+
+    Raises Refused, naming each missing permission, or Locked, naming the holder.
+    """
+    executor.api.tell = say
+    executor.require(*ROLES)
+    left = executor.acquire(run_id)
+    say(f"lock: taken by this run, {run_id}")
+    if left is not None:
+        say(f"lock: left behind by {left.words()}; what that run began is looked at like everything else")
+    assert executor.lock is not None, "acquire() has set it"
+    return executor.lock
+
+
+def check_release(plan: Plan, view: ClusterView) -> None:
+    """Checks for the documented procedure, which has none of its own, before it runs on a real cluster.
+
+    Raises Refused for every condition that the plan does not mend, and for a plan that kicks a server before NODE_IPS
+    is changed on a release whose start script then deletes the database, or takes away a label that the platform gives
+    back.
+    """
+    own = [target.address for target in (plan.old, plan.new) if target is not None]
+    unchecked = not plan.checks and plan.verb != "recover"  # that mends what forbids other plans
+    for finding in forbidding(view, own) if unchecked else ():
+        check = finding.check
+        raise Refused(f"{check.id}: {check.seen}", why=check.why, todo=check.brief)
+    kicks = [number for number, step in enumerate(plan.steps) if isinstance(step, Kick | Remove)]
+    listed = [
+        number
+        for number, step in enumerate(plan.steps)
+        if isinstance(step, SetEnv) and (step.workload, step.variable) == (CENTRAL, "NODE_IPS")
+    ]
+    kick_first = bool(kicks) and (not listed or kicks[0] < listed[0])
+    for check in (*plan_checks.version(view, kick_first), *label_of_others(view, plan), *check_assumptions(view, plan)):
+        if check.verdict == preflight.REFUSED:
+            raise Refused(f"{check.id}: {check.seen}", why=check.why, todo=check.todo)
+
+
+def confirm(plan: Plan, executor: KubernetesExecutor, yes: bool, until: str = "") -> None:
+    """Show what will be done, and when it ends before its last step; ask for the node's name.
+
+    Raises :class:`BadInput` if there is nobody to ask, :class:`Interrupted` if the answer is another one.
+    """
+    view = executor.view()
+    for line in plan_lines(plan, plan.forecast(view), times=durations(plan, view)):
+        say(line)
+    if until:
+        say(f"Of these steps it does only the first: it stops as soon as {until}.")
+    if yes or plan.refusals:  # refused plans end in the runner, with their reasons
+        return
+    named = [target.node for target in (plan.old, plan.new) if target is not None and not is_ip(target.node)]
+    name = next(iter(named), plan.target.node)
+    where = executor.api.connection
+    if not sys.stdin.isatty():
+        why = "this changes a real cluster, and there is nobody to ask"
+        raise BadInput("not confirmed", why=why, todo="look at the plan above, then add --yes")
+    question = f"To do this on {where.context} ({where.server}), type the node's name ({name})"
+    if click.prompt(question, default="", show_default=False, err=True).strip() != name:
+        raise Interrupted("not confirmed", why="nothing was changed", todo="the same command asks again")
+
+
+def _ended(record: RunRecord, outcome: Outcome) -> RunRecord:
+    done, last = outcome.error is None, outcome.steps[-1] if outcome.steps else None
+    between_changes = isinstance(outcome.error, Interrupted) and not outcome.error.why
+    return replace(
+        record,
+        state=DONE if done else STOPPED,
+        ended=outcome.ended,
+        step=f"{last.number}/{len(outcome.plan.steps)} {last.title}" if last is not None else "",
+        safe=done or isinstance(outcome.error, StoppedSafe) or between_changes,
+        said="" if outcome.error is None else outcome.error.seen,
+        backups=tuple(line.reply for line in outcome.steps if line.step == "Backup" and line.outcome == "done"),
+    )
+
+
+# -- --dry-run=server -------------------------------------------------------------------------------------------------
+TRIED = (Label, Unlabel, Scale, SetEnv, SetMinReadySeconds, PauseRollout)
+"""Steps that are one patch of an object. The others delete pods, or ask ovsdb-servers, which have no dry run."""
+
+
+def try_out(executor: KubernetesExecutor, plan: Plan) -> list[Check]:
+    """What the API server says to each patch, none of which is made. Admission, quotas and permissions count."""
+    checks = []
+    with executor.dry_run():
+        for number, step in enumerate(plan.steps, 1):
+            if type(step) not in TRIED:
+                continue
+            try:
+                step.act(executor, executor.view())
+            except OvnswapError as error:
+                checks.append(Check(f"STEP {number}", REFUSED, f"{step.title}: {error.seen}", error.why, error.todo))
+            else:
+                checks.append(Check(f"STEP {number}", OK, f"{step.title}: the API server would take it"))
+    return checks

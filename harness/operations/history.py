@@ -1,0 +1,180 @@
+"""Runs that are over or were cut off: what they were, from the cluster's memory, a journal, or the cluster itself."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from pathlib import Path
+from types import MappingProxyType
+from typing import TYPE_CHECKING, Any
+
+from harness.cli.inputs import kubeconfig as cluster
+from harness.cluster import DATABASES, ClusterView, NodeFiles, run_record
+from harness.cluster.database_copy import ahead, all_copies, with_backups
+from harness.cluster.run_record import DONE, RUNNING, STOPPED, RunRecord
+from harness.errors import BadInput, NothingToDo, OvnswapError, PlanStale
+from harness.procedures.request import Wanted, make, make_reference_plan
+from harness.report.status import Change
+from harness.runner import journal
+from harness.runner.runner import CHANGES, has_way_back, procedure_option
+from harness.util.quoting import clean
+
+if TYPE_CHECKING:
+    from harness.executors.kube.executor import KubernetesExecutor
+    from harness.operations.apply import Session
+
+Event = Mapping[str, Any]
+
+BY_SCRIPT = "sh plan.sh"
+"""The command of runs that a plan's script has recorded."""
+
+
+def reverse(record: RunRecord, accept_stall: bool = False) -> Wanted:
+    """What leads back to the members that there were before. Raises :class:`BadInput` if nothing does."""
+    if not has_way_back(record.verb, record.node):
+        why = "it changes no members for others, and makes a database whole again"
+        if record.verb in CHANGES:
+            why = f"no node is at {record.node} any more"
+        raise BadInput(f"{record.words} can't be undone", why=why, todo="ovnswap resume finishes it")
+    verb = {"remove": "add", "add": "remove"}.get(record.verb, record.verb)
+    node, spare = (record.spare, record.node) if record.spare else (record.node, "")
+    return Wanted("guarded", verb, node, spare, accept_stall or record.accept_stall, at_once=record.at_once)
+
+
+def describe(record: RunRecord) -> str:
+    """Which run it was, and how far it came."""
+    by = f", run {record.run_id} by {record.who} on {record.host}, since {record.began}" if record.run_id else ""
+    at = f", at step {record.step}" if record.step else ""
+    return clean(f"{record.words}{by}{at}")
+
+
+def ways_on(record: RunRecord) -> str:
+    """What may be typed after a run that has stopped half-way."""
+    option = procedure_option(record.procedure)
+    back = f", ovnswap abort --back{option} goes back" if has_way_back(record.verb, record.node) else ""
+    return f"ovnswap resume{option} goes on{back}"
+
+
+def looked_at(executor: KubernetesExecutor) -> tuple[ClusterView, dict[str, NodeFiles]]:
+    """The cluster with the backups that it remembers, and the files on its nodes."""
+    view = executor.view()
+    files = cluster.files(executor, view)
+    if any(ahead(view, database, all_copies(view, files)) for database in DATABASES):
+        view = executor.view()  # a file has the writes since the first look, too
+    return with_backups(view, cluster.lock_of(executor)[1]), files
+
+
+def change_on(executor: KubernetesExecutor, view: ClusterView) -> Change | None:
+    """The run that is at work on this cluster, or the one that has left something to do."""
+    holder, runs = cluster.lock_of(executor)
+    if holder is not None and holder.at_work:
+        known = next((record for record in runs if record.run_id == holder.run_id), None)
+        words = f"{known.words}, by " if known is not None else "nothing is changed yet, by "
+        return Change(
+            words + holder.words(), "wait for it; ovnswap abort lets it stop at its next safe point", live=True
+        )
+    record = run_record.unfinished(runs)
+    if record is None:
+        return None
+    if record.command == BY_SCRIPT and record.state == RUNNING:  # it holds no lock, so nothing tells that it has ended
+        step = record.step.partition("/")[0]
+        more = f"or, if it has ended there without a word:  {BY_SCRIPT} {step}"
+        return Change(describe(record), f"look at the terminal in which {BY_SCRIPT} runs", (more,), live=True)
+    option = procedure_option(record.procedure)
+    try:
+        # A Python procedure is not imported here. It has the preflight checks of the guarded procedure.
+        plan = (make_reference_plan if option else make)(Wanted.of(record), view, executor.files)
+        waited = (step for step in plan.steps if step.read_only and f" for {step.title}: " in record.said)
+        goes_on = not plan.refusals and not any(step.pending(view) for step in waited)
+    except NothingToDo:  # somebody has finished it by hand meanwhile
+        return None
+    except OvnswapError:
+        goes_on = False
+    state = f"stopped: {record.said}" if record.said else "cut off"
+    back = (f"or go back:  ovnswap abort --back{option}",) if has_way_back(record.verb, record.node) else ()
+    nodes = tuple(name for name in (record.node, record.spare) if name)
+    return Change(f"{describe(record)}; {state}", f"ovnswap resume{option}", back, nodes=nodes, goes_on=goes_on)
+
+
+def last_left(work: Session) -> RunRecord:
+    """Return the run to resume or roll back. Raises :class:`NothingToDo` if the cluster has recorded none."""
+    record = run_record.unfinished(work.lock.runs)
+    # status hides an open run that has no work left. Once other runs have followed it, the operator cannot mean it.
+    if record is not None and record != work.lock.runs[-1] and _has_no_work_left(record, work.executor):
+        record = None
+    if record is None:
+        raise NothingToDo("no run has left anything to do on this cluster", todo="ovnswap status")
+    return record
+
+
+def _has_no_work_left(record: RunRecord, executor: KubernetesExecutor) -> bool:
+    try:
+        make_reference_plan(Wanted.of(record), executor.view(), executor.files)
+    except OvnswapError as error:
+        return isinstance(error, NothingToDo)
+    return False
+
+
+def record_in(path: Path, uid: str | None = None) -> RunRecord:
+    """The last run of a journal. Raises :class:`BadInput` if it can't be read, or does not say what the run was, and
+    PlanStale if that was on another cluster than ``uid``."""
+    events = read_events(path)[0]
+    there = next((event.get("cluster") for event in reversed(events) if event["event"] == "run"), None)
+    if uid and there and there != uid:
+        todo = "name the cluster of the journal, or leave the journal out"
+        raise PlanStale(f"{path} is of cluster {there}, and this is {uid}", todo=todo)
+    record = last_record(events, path)
+    if record is None:
+        todo = "ovnswap status names the command that finishes it"
+        raise BadInput(f"{path} does not say which nodes its run was about", todo=todo)
+    return record
+
+
+_NEEDED = {
+    "server": {"at", "database", "node", "host", "role", "term", "sid", "members"},
+    "margin": {"at", "database", "servers"},
+}
+"""The keys that an event has in every release; a line that lacks one was cut or edited."""
+
+
+def read_events(path: Path) -> tuple[list[dict[str, Any]], int]:
+    """A journal's events, and how many of its lines are cut. Raises :class:`BadInput` if it is none."""
+    try:
+        events, broken = journal.read(path)
+    except OSError as error:
+        raise BadInput(f"can't read {path}: {error.strerror or error}", todo="ovnswap history lists journals") from None
+    whole = [event for event in events if event.keys() >= _NEEDED.get(event["event"], frozenset())]
+    events, broken = whole, broken + len(events) - len(whole)
+    if not events:
+        raise BadInput(f"{path} is no journal of a run", todo="ovnswap history lists journals")
+    return events, broken
+
+
+def last_record(events: Sequence[Event], path: Path, untold: Event = MappingProxyType({})) -> RunRecord | None:
+    """The record of the last run in a journal's ``events``. None if no run was begun, or if neither the journal nor the
+    defaults in ``untold`` name its nodes."""
+    starts = [index for index, event in enumerate(events) if event["event"] == "run"]
+    if not starts:
+        return None
+    begun, after = events[starts[-1]], events[starts[-1] + 1 :]
+    usual = {"run_id": path.parent.name, "journal": str(path), "began": begun.get("time", "")}
+    given = {**usual, **untold, **begun}
+    if "verb" not in begun:  # in journals of the first release, the steps that move the label tell the nodes
+        taken = [event["step"] for event in after if event["event"] == "step" and isinstance(event.get("step"), dict)]
+        old = next((str(step["node"]) for step in taken if step.get("step") == "Unlabel"), "")
+        new = next((str(step["node"]) for step in taken if step.get("step") == "Label"), "")
+        if old and new:
+            given |= {"verb": "replace", "node": old, "spare": new}
+        elif old or new:
+            given |= {"verb": "remove" if old else "add", "node": old or new}
+    try:
+        record = run_record.from_dict(given)
+    except (TypeError, ValueError):
+        return None
+    steps = [event for event in after if str(event["event"]).startswith("step")]
+    ends = [event for event in after if event["event"] in ("finished", "stopped", "interrupted")]
+    state = DONE if ends and ends[-1]["event"] == "finished" else STOPPED if ends else RUNNING
+    said = str(ends[-1].get("seen", "")) if ends else ""
+    at = f"{steps[-1].get('number')}/{begun.get('steps', '?')}" if steps else ""
+    last = after[-1] if after else begun
+    changes = {"state": state, "step": at, "ended": str(last.get("time", "")), "said": said}
+    return run_record.from_dict({**record.as_dict(), **changes})

@@ -1,0 +1,76 @@
+"""The plan for a cluster as it is now, held against one that was saved, and against a rehearsal."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+from harness.cli.inputs.files import TextFiles
+from harness.cli.output import say
+from harness.cluster import ClusterView
+from harness.errors import BadInput, NothingToDo, PlanStale, Refused, reading
+from harness.procedures.plan import Plan, is_python_procedure
+from harness.procedures.planning.python_preflight import check_not_stale
+from harness.procedures.planning.saved_plans import as_saved
+from harness.procedures.remedies import plan_for
+from harness.procedures.request import Look, Wanted, make_reference_plan
+from harness.rehearsal import receipt
+from harness.runner.runner import procedure_option
+
+
+def plan_anew(
+    wanted: Wanted, saved: Plan | None, view: ClusterView, look: Look, uid: str = "", *, in_lab: bool = False
+) -> Plan:
+    """The plan for the cluster as it is now, or the ``saved`` one if it still fits.
+
+    Raises :class:`PlanStale` if the cluster has changed since ``saved`` was made, or is another one by its servers or
+    by ``uid``, the UID of its namespace kube-system. ``in_lab``: a lab like that cluster will do, too.
+    """
+    if saved is not None:
+        elsewhere = saved.bound.differs(view, uid) if saved.bound is not None and not in_lab else ""
+        for target in (saved.old, saved.new):
+            if target is not None and (place := target.misplaced(view)):
+                elsewhere = f"the plan is for {target.node} at {target.address}, which {place}"
+        if elsewhere:
+            raise PlanStale(elsewhere, why="it was made for another cluster", todo="make the plan anew from this one")
+    try:
+        made = plan_for(wanted, view, look)
+    except NothingToDo:
+        raise
+    except BadInput as error:
+        if saved is None:
+            raise
+        why = "the plan was made for another cluster, or for another state of it"
+        raise PlanStale(error.seen, why=why, todo=error.todo) from None
+    if saved is not None and wanted.function is None and is_python_procedure(saved.procedure):
+        check_not_stale(saved, make_reference_plan(wanted, view, look), view)
+    made = made if saved is None else as_saved(saved, made, view)
+    if saved is not None and made.digest != saved.digest:
+        raise PlanStale(
+            f"the plan's steps (digest {saved.digest}) are not those for the cluster as it is ({made.digest})",
+            why="the cluster was another one, or in another state, when it was made",
+            todo=f"make the plan anew: ovnswap plan {Wanted.like(saved).subject}{procedure_option(saved.procedure)}",
+        )
+    return made
+
+
+def require_rehearsal(
+    plan: Plan, path: Path, least: str = receipt.ALL, *, every_fault: bool = False
+) -> receipt.Receipt:
+    """Return the receipt at ``path``, and print a warning if it omits fault types.
+
+    Raises :class:`Refused` unless it is for ``plan`` and is sufficient according to :meth:`receipt.Receipt.lacks`.
+    """
+    with reading(str(path)):
+        found = receipt.load(TextFiles().read(str(path), "--require-rehearsal"), str(path))
+        receipt.fits(found, plan)
+    if why := found.lacks(least, every_fault=every_fault):
+        raise Refused(f"the receipt is rejected: it covers {receipt.coverage(found)}", why=why, todo=again(found))
+    if warning := receipt.warning(found):
+        say(f"warning: {warning}")
+    return found
+
+
+def again(found: receipt.Receipt) -> str:
+    """Return the fix for a receipt that is not sufficient."""
+    limits = ["--time-budget", "--runs"] * bool(found.partial) + ["--faults"] * bool(found.omitted_faults)
+    return receipt.AGAIN + (f", and without {' or '.join(limits)}" if limits else "")

@@ -1,0 +1,77 @@
+"""Servers that ovnswap could not query. Their state is unknown, which is different from being unresponsive."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator, Sequence
+from dataclasses import replace
+
+from harness.cluster import ClusterView, Report
+from harness.cluster.preflight import REFUSED, Check
+from harness.procedures.diagnosis import advice_commands as kubectl
+from harness.procedures.diagnosis.base import Files, condition
+from harness.procedures.diagnosis.servers import configured
+
+EXEC_FAILED = "exec-failed"
+
+
+def unknown_state(view: ClusterView, gone: Collection[str] = ()) -> Check | None:
+    """Return a finding if exec failed and no leader of that database was queried. Otherwise return None.
+
+    The servers that were not queried may then have quorum, so no other diagnosis and no plan is valid. ``gone`` are the
+    names or addresses of nodes that the operator has declared permanently lost.
+    """
+    failed = _failed_queries(view, gone)
+    if all(view.leader(one.database) is not None and not view.leader_is_derived(one.database) for one in failed):
+        return None
+    return replace(_finding(view, failed), forbids_all=True)
+
+
+@condition(EXEC_FAILED, explains=("ALIVE", "PODS"))
+def exec_failed(view: ClusterView, files: Files) -> Iterator[Check]:
+    """Report each node where exec failed although the leader still receives messages from its servers.
+
+    If the leader does not, the member is down whatever the reason for the failed exec, and other conditions report it.
+    :func:`unknown_state` covers the case without a leader.
+    """
+    failed = [report for report in _failed_queries(view) if _is_heard_by_leader(view, report)]
+    for node in view.nodes if failed else ():
+        if here := [report for report in failed if report.node == node.name]:
+            yield replace(_finding(view, here), hosts=(node.address,))
+
+
+def _failed_queries(view: ClusterView, gone: Collection[str] = ()) -> list[Report]:
+    """Return the failed queries on Ready nodes. On other nodes, exec is expected to fail."""
+    return [
+        report
+        for report in view.reports
+        if report.query_failed
+        and (node := view.node(report.node)) is not None
+        and node.ready
+        and node.name not in gone
+        and node.address not in gone
+    ]
+
+
+def _is_heard_by_leader(view: ClusterView, report: Report) -> bool:
+    if (leader := view.leader(report.database)) is None:
+        return False
+    return any(
+        server.connected if server.heard_ms is None else server.heard_ms < leader[1].election_timer
+        for server in configured(view, report.database)
+        if server.name == report.node
+    )
+
+
+def _finding(view: ClusterView, failed: Sequence[Report]) -> Check:
+    nodes = ", ".join(dict.fromkeys(report.node for report in failed))
+    databases = " and ".join(dict.fromkeys(report.database.value for report in failed))
+    return Check(
+        EXEC_FAILED,
+        REFUSED,
+        f"the state of {databases} on {nodes} is unknown because exec failed",
+        failed[0].error,
+        "check RBAC, admission policies and the kubelet. If exec works with kubectl, WebSocket is probably blocked: "
+        "use a direct connection, or read the state with ovnswap collect. To test exec with kubectl, run",
+        (kubectl.in_pod(view, failed[0].node, "true"),),
+        tuple(f"{report.database} server on {report.node}: {report.error}" for report in failed),
+    )

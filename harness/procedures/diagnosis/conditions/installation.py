@@ -1,0 +1,152 @@
+"""How ovn-central is installed: modes that are no cluster of servers on nodes, and releases of OVS with known
+faults."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+from typing import NamedTuple
+
+from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Fact, Report
+from harness.cluster.kube_ovn_releases import numbers
+from harness.cluster.preflight import Check
+from harness.cluster.raft_status import has_no_cluster
+from harness.procedures.diagnosis import advice_commands as kubectl
+from harness.procedures.diagnosis.base import Files, Seen, condition
+from harness.procedures.diagnosis.servers import pods_are_listed
+from harness.util.quoting import word
+
+
+@condition("unsupported-mode", explains=("DRIFT", "HALFWAY", "LEADER", "ALIVE", "no-leader", "no-answer", "label"))
+def unsupported_mode(view: ClusterView, files: Files) -> Iterator[Check]:
+    """At most one finding: ovn-central's object shows a mode that no procedure is made for."""
+    found = view.workload(CENTRAL)
+    if found is not None and found.unsupported:
+        seen, why, todo, *other = found.unsupported
+        yield replace(Seen(seen, why, todo, evidence=(found.ref,), forbids_all=True), id="".join(other))
+
+
+@condition("standalone-database", explains=("LEADER", "ALIVE", "HALFWAY", "DRIFT", "PODS", "unsupported-mode"))
+def standalone_database(view: ClusterView, files: Files) -> Iterator[Check]:
+    """A finding for each database in which every server that answers knows of no cluster."""
+    if (central := view.workload(CENTRAL)) is not None and central.strategy == "Recreate":
+        return  # installed with a single replica (OVN_CENTRAL_MODE=single of the chart's values), so without raft
+    for database in DATABASES:
+        asked = [report for report in view.reports if report.database is database]
+        alone = [report for report in asked if report.status is None and has_no_cluster(report.error)]
+        if not alone or any(report.status is not None for report in asked):
+            continue
+        if not view.node_ips and pods_are_listed(view):
+            yield _without_addresses(view, database, alone)
+            continue
+        names = ", ".join(report.node for report in alone)
+        if not view.knows(Fact.LABEL) and [pod.ready for pod in view.pods_of(CENTRAL) if pod.active] == [True]:
+            # The only server is well, and no text has its Deployment: it may be installed with one replica.
+            yield Seen(
+                f"{database} is no clustered database, and its only server, on {names}, is Ready",
+                "that is as it should be with one replica (OVN_CENTRAL_MODE=single), and else half a recovery",
+                "add its Deployment, which tells it",
+                (f"kubectl get deployment {CENTRAL} {kubectl.namespaced(view)} -o yaml",),
+                databases=(database.value,),
+                forbids_all=True,
+            )
+            continue
+        file = f"{kubectl.DIRECTORY_IN_POD}/{database.file}"
+        yield Seen(
+            f"{database} is no clustered database on {names}: the server there knows of no cluster",
+            "a standalone database has no members to change and no copy anywhere else",
+            "back it up, and see what the file is; a copy for a recovery becomes a cluster when the node that is first "
+            "in NODE_IPS starts",
+            tuple(
+                kubectl.in_pod(view, report.node, f"sh -c 'ovsdb-tool db-is-standalone {file} && echo standalone'")
+                for report in alone
+            ),
+            tuple(f"{database} server on {report.node}: {report.error}" for report in alone),
+            databases=(database.value,),
+            forbids_all=True,
+        )
+
+
+def _without_addresses(view: ClusterView, database: Database, alone: Sequence[Report]) -> Check:
+    """NODE_IPS is empty, for which the start script runs standalone databases."""
+    addresses = [pod.address for pod in view.pods_of(CENTRAL) if pod.active and pod.address]
+    others = ". Each of them has data of its own, and only that of the first one stays: see which is right"
+    value = word(f"NODE_IPS={','.join(addresses)}")
+    central = view.workload(CENTRAL)
+    by = central.managed_by if central is not None else ""
+    values = f". {by} takes it from MASTER_NODES in the chart's values (masterNodes in chart v2): set it there, too"
+    return Seen(
+        f"NODE_IPS of deployment/{CENTRAL} is empty, so that {database} is a standalone database",
+        "the start script makes a cluster only of the addresses there, and the pods' health check fails without one",
+        "set it: the start script then makes a cluster of the data" + others * (len(addresses) > 1) + values * bool(by),
+        (f"kubectl set env deployment/{CENTRAL} {kubectl.namespaced(view)} {value}",),
+        tuple(f"{database} server on {report.node}: {report.error}" for report in alone),
+        databases=(database.value,),
+        forbids_all=True,
+    )
+
+
+# -- the release of ovsdb-server ---------------------------------------------------------------------------------------
+
+
+class Fault(NamedTuple):
+    """What goes wrong, the commit that mended it, and the first release of each branch that has the commit.
+
+    ``images`` are the first and the last release of Kube-OVN (1.x) whose image may have been built from a branch that
+    had that number already, and not yet the commit.
+    """
+
+    words: str
+    commit: str
+    fixed: tuple[tuple[int, int, int], ...]
+    images: tuple[tuple[int, int], tuple[int, int]] = ((0, 0), (0, 0))
+
+
+FAULTS = (
+    Fault(
+        "a server whose join was interrupted is refused for ever",
+        "999ba294f",
+        ((2, 13, 7), (2, 14, 5), (2, 15, 4), (2, 16, 3), (2, 17, 1), (3, 0, 0)),
+    ),
+    Fault(
+        "a server can stay in the state joining although it is a member, and can't join a large database",
+        "af5a99737",
+        ((2, 17, 10), (3, 0, 7), (3, 1, 5), (3, 2, 3), (3, 3, 1), (3, 4, 0)),
+        ((12, 5), (12, 11)),
+    ),
+    Fault(
+        "a server that leaves while another is down calls itself out too early and costs the majority",
+        "9d15da43b",
+        ((3, 3, 5), (3, 4, 3), (3, 5, 1), (3, 6, 0)),
+        ((13, 4), (13, 7)),
+    ),
+)
+"""From the history of ovsdb/raft.c; the releases by the tags that have each commit. Kube-OVN builds the tip of a branch
+(dist/images/Dockerfile.base), which has the next number from the day of a release on ("Prepare for 3.3.5.")."""
+
+
+def is_affected(release: tuple[int, int, int], fault: Fault, kube_ovn: str = "") -> bool:
+    """Whether ``release`` lacks the fix, or may lack it because the image of ``kube_ovn`` is older than the fix. A
+    branch that never got the fix lacks it if it is older than the first branch that had it from the start."""
+    branch = next((fixed for fixed in fault.fixed if fixed[:2] == release[:2]), None)
+    if release == branch and fault.images[0] <= numbers(kube_ovn) <= fault.images[1] != (0, 0):
+        return True
+    return release < branch if branch is not None else release < fault.fixed[-1]
+
+
+@condition("ovs-release", forbids=False)
+def ovs_release(view: ClusterView, files: Files) -> Iterator[Check]:
+    """At most one warning, and only where the whole release is known: a branch alone does not tell."""
+    match = re.fullmatch(r"v?(\d+)\.(\d+)\.(\d+)(?:\D.*)?", view.versions.ovs)
+    if match is None:
+        return
+    release = int(match[1]), int(match[2]), int(match[3])
+    found = [fault for fault in FAULTS if is_affected(release, fault, view.versions.kube_ovn)]
+    if found:
+        yield Seen(
+            f"OVS {view.versions.ovs}: {'; '.join(fault.words for fault in found)}",
+            "ovnswap's procedures avoid these; a change by hand may meet them",
+            "upgrade Kube-OVN, which brings OVS with it, when there is time",
+            evidence=tuple(f"mended by openvswitch/ovs {fault.commit}" for fault in found),
+        )

@@ -1,0 +1,29 @@
+"""The condition of pods that cannot start because their NODE_IPS lacks the leader of nb."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from harness.cluster import ClusterView, Database, nb_leader
+from harness.cluster.preflight import Check
+from harness.procedures.diagnosis import advice_commands as kubectl
+from harness.procedures.diagnosis.base import Files, Seen, condition
+from harness.procedures.steps import command_lines as lines
+
+
+@condition("nb-leader-not-listed", explains=("ALIVE", "PODS", "starts-anew"), general=True)
+def nb_leader_not_listed(view: ClusterView, files: Files) -> Iterator[Check]:
+    """Yield a finding for each such pod. Plans are not refused for it, because a run transfers the leadership."""
+    pair = view.leader(Database.NB)
+    if pair is None:
+        return
+    leader, host = pair[0], nb_leader.leader_host(view)
+    for pod in nb_leader.blocked_pods(view):
+        yield Seen(
+            f"the ovn-central pod on {pod.node} cannot start: its NODE_IPS lacks {leader} ({host}), the leader of nb",
+            "with OVN_VERSION_COMPATIBILITY set, the start script exits unless it reaches the leader of nb",
+            f"transfer the leadership of nb away from {leader}; ovnswap resume does this for an interrupted run",
+            commands=(lines.hand_over(view, kubectl.pod_on(view, leader), Database.NB),),
+            evidence=(f"{pod.name}: NODE_IPS={pod.env['NODE_IPS']}, {pod.restarts} restarts",),
+            hosts=(pod.address or "",),
+        )

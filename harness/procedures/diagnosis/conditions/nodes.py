@@ -1,0 +1,169 @@
+"""Members whose node has another address, is gone or down, or would not get their pod again."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from harness.cluster import CENTRAL, DATABASES, ClusterView, Fact, Node, health, placement
+from harness.cluster.preflight import Check
+from harness.procedures.diagnosis import advice_commands as kubectl
+from harness.procedures.diagnosis.base import Files, Seen, condition
+from harness.procedures.diagnosis.servers import Server, configured, pods_are_listed, unheard
+from harness.procedures.diagnosis.stray_servers import homeless
+from harness.util.quoting import word
+
+
+@condition("address-changed", explains=("ALIVE", "HALFWAY", "DRIFT", "PODS", "label", "not-in-node-ips"))
+def address_changed(view: ClusterView, files: Files) -> Iterator[Check]:
+    """A finding for each node that runs ovn-central for nothing while a member has no node."""
+    members, strangers = homeless(view)
+    for member, node in zip(members, strangers, strict=False):
+        pod = view.central_pod(node.name)
+        state = "" if pod is None else f": {pod.reason or 'not Ready'}, {pod.restarts} restarts"
+        yield Seen(
+            f"{node.name} runs ovn-central at {node.address} and is no member, and the member {member.host} has no "
+            f"node: {node.name} has a new address, or stands in for a deleted node",
+            "a server is tied to the address that it joined with, and does not start where NODE_IPS lacks its address",
+            evidence=(*member.evidence, f"pod {pod.name if pod else '?'} on {node.name}{state}"),
+            hosts=(member.host, node.address),
+            databases=member.databases,
+        )
+
+
+@condition("node-object-gone", explains=("ALIVE", "HALFWAY", "DRIFT", "PODS"))
+def node_object_gone(view: ClusterView, files: Files) -> Iterator[Check]:
+    """A finding for each silent member whose address no node has, unless a node may have moved from there."""
+    members, strangers = homeless(view)
+    for member in members[len(strangers) :]:
+        databases = " and ".join(member.databases)
+        yield Seen(
+            f"{member.host} is a member of {databases}, does not answer, and no node has that address",
+            "it counts for the majority for ever: Kubernetes deletes a node, and raft keeps its server",
+            evidence=member.evidence,
+            hosts=(member.host,),
+            databases=member.databases,
+        )
+
+
+@condition("dead-and-drained", explains=("ALIVE", "PODS"))
+def dead_and_drained(view: ClusterView, files: Files) -> Iterator[Check]:
+    """A finding for each node that is down while a pod has nowhere to go."""
+    waiting = [pod.name for pod in view.pods_of(CENTRAL) if pod.active and pod.node is None]
+    down: dict[str, list[Server]] = {}
+    for database in DATABASES:
+        if view.leader(database) is None:
+            return
+        for server in configured(view, database):
+            dead = server.node is not None and not server.node.ready and not server.takes_part
+            if dead and (server.pod is None or server.pod.terminating):
+                down.setdefault(server.name, []).append(server)
+    for pod, (name, servers) in zip(waiting, down.items(), strict=False):
+        databases = tuple(server.database.value for server in servers)
+        yield Seen(
+            f"{name}, a member of {' and '.join(databases)}, is down; pod {pod} is to replace its pod and has no node",
+            "that pod stays Pending until another node takes part: waiting for it is of no use",
+            evidence=tuple(f"{server.database}: {unheard(server)}" for server in servers),
+            hosts=(servers[0].host,),
+            databases=databases,
+        )
+
+
+@condition("closed-node")
+def closed_node(view: ClusterView, files: Files) -> Iterator[Check]:
+    """A finding for each member whose node would not get a new pod of ovn-central, whatever label it has."""
+    members = health.all_member_hosts(view)
+    for node in view.nodes:
+        if node.ready and node.address in members and (closed := placement.closed(view, node)) is not None:
+            seen = f"the pod on {node.name}, a member, could not start there again: {closed[0]}"
+            why = "the next rollout waits for it for ever, with a member less"
+            evidence = (f"node {node.name}, and what deployment/{CENTRAL} asks of nodes",)
+            yield Seen(seen, why, closed[1], evidence=evidence, hosts=(node.address,))
+
+
+@condition("label", explains=("DRIFT",))
+def label(view: ClusterView, files: Files) -> Iterator[Check]:
+    """A finding for each node that has the label and no member, or a member and no label."""
+    if not view.knows(Fact.LABELLED):
+        return
+    members = health.all_member_hosts(view)
+    listed = members.intersection(view.node_ips)
+    placed = {node.name for node in view.labelled()}
+    for node in view.nodes:
+        if node.address in listed and node.name not in placed and view.central_pod(node.name) is not None:
+            # A member that has lost its pod already is seen to be silent.
+            seen = f"{node.name} is a member and has no label {'='.join(view.label)}"
+            why = "once its pod is restarted, by whatever rollout, it has nowhere to go"
+            yield Seen(seen, why, evidence=_labels(node), hosts=(node.address,))
+        elif node.name in placed and node.address not in members and node.address not in view.node_ips:
+            seen = f"{node.name} has the label {'='.join(view.label)} and is no member"
+            why = "a member's pod that is restarted may go there, and never starts: the address is not in NODE_IPS"
+            todo = placement.own_label(view) if placement.is_reserved(view.label[0]) else ""
+            yield Seen(seen, why, todo, evidence=_labels(node), hosts=(node.address,))
+
+
+def _labels(node: Node) -> tuple[str, ...]:
+    return (f"labels of node {node.name}: {', '.join(f'{key}={value}' for key, value in node.labels.items()) or '-'}",)
+
+
+@condition("not-in-node-ips", explains=("label", "PODS", "DRIFT", "HALFWAY"))
+def not_in_node_ips(view: ClusterView, files: Files) -> Iterator[Check]:
+    """A finding for each pod that can't start because NODE_IPS lacks its node. Of members other findings say more."""
+    if not view.knows(Fact.NODE_IPS) or not view.node_ips:
+        return
+    members = health.all_member_hosts(view)
+    for pod in view.pods_of(CENTRAL):
+        node = view.node(pod.node or "")
+        ends = pod.active and not pod.ready and bool(pod.restarts or pod.reason)
+        if node is None or not ends or node.address in (*view.node_ips, *members):
+            continue
+        yield Seen(
+            f"the ovn-central pod on {node.name} can't start: {node.address} is not in NODE_IPS",
+            "its start script ends at once where NODE_IPS lacks its own address, however often the pod starts",
+            evidence=(f"NODE_IPS: {','.join(view.node_ips)}",),
+            hosts=(node.address,),
+        )
+
+
+# -- members whose server is heard, and whose node or pod Kubernetes has lost -----------------------------------------
+
+
+def _heard(view: ClusterView) -> Iterator[Node]:
+    """The nodes of members that take part in both databases."""
+    told = [{one.host: one for one in configured(view, database)} for database in DATABASES]
+    for node in view.nodes:
+        servers = [one[node.address] for one in told if node.address in one]
+        if servers and all(one.takes_part for one in servers):
+            yield node
+
+
+@condition("node-silent", explains=("PODS",))
+def node_silent(view: ClusterView, files: Files) -> Iterator[Check]:
+    for node in _heard(view):
+        if not node.ready:
+            yield Seen(
+                f"{node.name}, a member, does not answer Kubernetes, though its servers are heard",
+                "its pod can't be restarted or replaced there, and a rollout waits for it for ever",
+                f"see why its kubelet is silent (systemctl status kubelet on {node.name}), or start the machine again",
+                (f"kubectl describe node {word(node.name)}",),
+                (f"node {node.name}: not Ready",),
+                (node.address,),
+            )
+
+
+@condition("no-pod", explains=("PODS", "label", "DRIFT"))
+def no_pod(view: ClusterView, files: Files) -> Iterator[Check]:
+    for node in _heard(view) if pods_are_listed(view) else ():
+        pods = [pod for pod in view.pods_of(CENTRAL) if pod.node == node.name]
+        if not any(pod.active or pod.terminating for pod in pods):
+            states = ", ".join(f"{pod.name} is {pod.reason or pod.phase}" for pod in pods)
+            yield Seen(
+                f"{node.name}, a member, has no pod of {CENTRAL}" + f": {states}" * bool(states),
+                "its servers were heard a moment ago, and have ended or will: then one failure less is tolerated",
+                "see why no new pod runs there, such as a full disk or a missing label, and look again",
+                (
+                    f"kubectl describe node {word(node.name)}",
+                    f"kubectl get pod {kubectl.namespaced(view)} -l app={CENTRAL} -o wide",
+                ),
+                tuple(f"pod {pod.name} on {node.name}: {pod.reason or pod.phase}" for pod in pods) or ("the pods",),
+                (node.address,),
+            )

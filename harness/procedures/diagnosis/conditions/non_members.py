@@ -1,0 +1,277 @@
+"""Servers that run outside of a cluster, or only join it."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from harness.cluster import DATABASES, ClusterView, Database, DatabaseCopy, MemberStatus, health
+from harness.cluster import status_precedence as statements
+from harness.cluster.addresses import host_of
+from harness.cluster.database_copy import (
+    ID_DIGITS,
+    LAST_COPY,
+    ahead,
+    all_copies,
+    how_far,
+    is_serving,
+    keeping,
+    recover_from,
+)
+from harness.cluster.preflight import Check
+from harness.cluster.raft_status import has_no_cluster
+from harness.procedures.diagnosis import advice_commands as kubectl
+from harness.procedures.diagnosis import stray_servers as outsiders
+from harness.procedures.diagnosis.base import Files, Seen, condition
+from harness.procedures.diagnosis.servers import configured, host_told_by, pods_are_listed
+from harness.procedures.diagnosis.stray_servers import is_cut_off, is_stuck, joiners, let_in, reason
+from harness.procedures.steps.command_lines import every_status
+from harness.util.quoting import word
+
+_OF_TWO_CLUSTERS = ("LEADER", "ALIVE", "GHOST", "PODS", "HALFWAY", "DRIFT", "label")
+"""General findings that a second cluster causes."""
+
+
+@condition("LAST-COPY", explains=("second-cluster", "kicked-server", *_OF_TWO_CLUSTERS))
+def last_copy(view: ClusterView, files: Files) -> Iterator[Check]:
+    """A finding for each node with rows that the leader's cluster may lack."""
+    copies = all_copies(view, files)
+    found: dict[str, list[DatabaseCopy]] = {}
+    for database in DATABASES:
+        for copy in ahead(view, database, copies):
+            found.setdefault(copy.node, []).append(copy)
+    for node, held in found.items():
+        yield _last_copy_finding(view, node, held, files)
+
+
+def _last_copy_finding(view: ClusterView, node: str, held: list[DatabaseCopy], files: Files) -> Check:
+    """Where nobody has seen the leaders' directories, their clusters may have been made from these copies."""
+    databases = tuple(copy.database for copy in held)
+    leaders = {db: pair for db in databases if (pair := view.leader(db)) is not None}
+    names, others = " and ".join(map(str, databases)), list(dict.fromkeys(pair[0] for pair in leaders.values()))
+    other = " and ".join(others)
+    # A newcomer may have joined one cluster with nb, and the other one with sb.
+    apart = {name for db in DATABASES for name, one in view.statuses(db) if health.is_foreign(view, db, one)}
+    whole = (name for name in (*others, *dict(view.statuses(databases[0]))) if name not in {node, *apart})
+    kept = keeping(view, next(whole, others[0]), node)
+    keep, take = f"ovnswap plan recover {kept}", recover_from(node)
+    saved = [kubectl.save(view, db, node) for db in databases] if view.unknown and view.central_pod(node) else []
+    first = "Save its copy; then" if saved else "Let a plan save its copy, and"
+    todo = f"change nothing on {node}. {first} build the databases anew from it: {take}. "
+    todo += f"To give up the rows on {node}, and keep what {other} has: {keep}"
+    if is_serving(view):
+        todo = f"decide which data to keep. To keep the running cluster and set the files on {node} aside: {keep}. "
+        todo += f"To replace the running cluster's data with the copy on {node}: {take}"
+    why = "a server that lost its disk leads there: whatever clears the files of the other one takes the data away"
+    led = [(copy, leaders[copy.database][1]) for copy in held]
+    foreign = [copy for copy, one in led if copy.cluster_id != one.cluster_id]
+    alone = all(len(copy.members) == 1 and (len(one.servers) > 1 or copy.index < one.log_end) for copy, one in led)
+    if alone or all(copy in foreign and len(copy.members) < len(one.servers) for copy, one in led):
+        todo = f"stop the cluster on {node}, and keep its rows in a file: {keep}; "
+        todo += f"or, if the rows of {other} count less: {take}"
+        why = f"{node} has founded a cluster" if alone else f"{node} is in a cluster that was founded"
+        why += " with an empty disk, and clients write to both"
+    unseen = [name for name in others if (found := files.get(name)) is None or found.names is None] if foreign else []
+    if unseen:
+        old = foreign[0].cluster_id[:ID_DIGITS]
+        todo += f". If {other} has a *{LAST_COPY}{old}* file, that was done already: look again, with the output of ls"
+    return Seen(
+        f"{node} may have rows of {names} that the cluster of {other} lacks",
+        why,
+        todo,
+        (*saved, *(kubectl.in_pod(view, name, f"ls {kubectl.DIRECTORY_IN_POD}") for name in unseen)),
+        tuple(
+            f"{copy.database}: {how_far([copy])}; {name} leads {(status.cluster_id or '')[:4]}, "
+            f"{len(status.servers)} members, entry {status.log_end - 1}"
+            for copy in held
+            for name, status in [leaders[copy.database]]
+        ),
+        tuple(one.address for one in view.nodes if one.name == node),
+        tuple(database.value for database in databases),
+        forbids_all=True,
+    )
+
+
+@condition("second-cluster", explains=_OF_TWO_CLUSTERS)
+def second_cluster(view: ClusterView, files: Files) -> Iterator[Check]:
+    """A finding for each node with servers of another cluster; servers that only join have another finding."""
+    found: dict[str, list[tuple[Database, MemberStatus]]] = {}
+    copies = all_copies(view, files)
+    for database in DATABASES:
+        kept = {copy.node for copy in ahead(view, database, copies)}
+        for node, status in view.statuses(database):
+            if health.is_foreign(view, database, status) and not health.is_joining(status) and node not in kept:
+                found.setdefault(node, []).append((database, status))
+    for node, servers in found.items():
+        host = host_of(servers[0][1].address)
+        databases = tuple(database for database, _ in servers)
+        names = " and ".join(map(str, databases))
+        verb = "leads" if any(status.is_leader for _, status in servers) else "belongs to"
+        evidence = []
+        for database, status in servers:
+            teller = health.teller(view, database)
+            other = "" if teller is None else f", that of {teller[0]}: {(teller[1].cluster_id or '')[:4]}"
+            evidence.append(f"{database} status of {node}: Cluster ID: {(status.cluster_id or '')[:4]}{other}")
+        yield Seen(
+            f"{node} {verb} another cluster of {names}, and is no part of this one",
+            "clients write to either, and what they write to the wrong one is lost when it joins",
+            evidence=tuple(evidence),
+            hosts=(host,),
+            databases=tuple(database.value for database in databases),
+            forbids_all=True,
+        )
+    if not found:
+        for database in outsiders.doubtful(view, files):  # a server that waits to leave is restarted first
+            if not all(status.status.startswith(("leaving", "joining")) for _, status in view.statuses(database)):
+                yield _suspicion(view, database)
+
+
+def _suspicion(view: ClusterView, database: Database) -> Check:
+    """The servers that answer may be the second cluster: a server outside keeps its files until that is known."""
+    hosts = health.member_hosts(view, database)
+    inside = list(dict.fromkeys(view.name_at(host) for host in hosts))
+    outside = [node.name for node in outsiders.outside_of(view, database)]
+    tool = f"ovsdb-tool db-cid {kubectl.DIRECTORY_IN_POD}/{database.file}"
+    teller = health.teller(view, database)
+    verb = "repair" if any(view.name_at(host) == outside[0] for host in view.node_ips) else "readdress"
+    todo = f"clear no file: ovnswap apply {verb} {word(outside[0])} compares them first"
+    placed = [name for name in (*inside, *outside) if view.central_pod(name) or not pods_are_listed(view)]
+    asked = tuple(kubectl.in_pod(view, name, tool) for name in placed) if view.unknown else ()
+    todo += ". By hand, see whether the files are of one cluster, which these print" * bool(asked)
+    pods = [pod for name in outside if view.report(database, name) is None and (pod := view.central_pod(name))]
+    if asked and any(pod.ready for pod in pods):
+        todo = "clear no file, and add what these print"
+        asked = tuple(every_status(db, view.namespace) for db in DATABASES)
+    if down := [node.name for node in view.nodes if node.name in outside and not node.ready]:  # no file can be read
+        keep = " ".join((f"recover --copy {word(inside[0])}", *(f"--gone {word(name)}" for name in down)))
+        todo = f"clear no file, and start {' and '.join(down)} again; if it is gone for good, ovnswap plan {keep}"
+        asked = ()
+    return Seen(
+        f"only {', '.join(inside)} answers as a member of {database}, and {', '.join(outside)} runs outside of that "
+        "cluster: it may be a new one, and the data in the files of the others",
+        "a server that loses its disk and reaches nobody founds a cluster of its own",
+        todo,
+        asked,
+        (f"{database} status of {teller[0]}: {len(hosts)} below Servers:",) if teller is not None else (),
+        databases=(database.value,),
+        forbids_all=True,
+    )
+
+
+@condition("kicked-server", explains=("HALFWAY", "PODS", "DRIFT", "label"))
+def kicked_server(view: ClusterView, files: Files) -> Iterator[Check]:
+    """A finding for each server outside, unless the servers outside may be the cluster that has the data."""
+    if not outsiders.doubtful(view, files):
+        for node, pod in outsiders.find(view):
+            said = []
+            for database in DATABASES:
+                if (report := view.report(database, node.name)) is not None and report.error:
+                    said.append(f"{database} server on {node.name}: {report.error}")
+                said += _listed(view, database, f"has no {node.address}")
+            yield Seen(
+                f"{node.name} runs ovn-central and is a member of neither nb nor sb ("
+                f"{pod.reason or 'pod not in the cluster'}, {pod.restarts} restarts): its servers were kicked, or lost "
+                "their place while joining",
+                "a server that was kicked never joins again with its files, however often its pod is started",
+                evidence=tuple(said),
+                hosts=(node.address,),
+            )
+
+
+@condition("one-database-only", explains=("DRIFT",))
+def one_database_only(view: ClusterView, files: Files) -> Iterator[Check]:
+    """A finding for each host that only one of the two configurations has, unless the other may be of a new cluster."""
+    members = {database: health.member_hosts(view, database) for database in DATABASES}
+    if not all(members.values()):
+        return
+    doubtful = outsiders.doubtful(view, files)
+    for has, lacks in (DATABASES, DATABASES[::-1]):
+        for host in sorted(set(members[has]) - set(members[lacks])) if lacks not in doubtful else ():
+            joiner = next((one for one in joiners(view, lacks) if one.host == host), None)
+            state = f"; it is joining {lacks}: {reason(view, lacks, joiner)}" if joiner is not None else ""
+            todo, commands = "", tuple[str, ...]()
+            if joiner is not None and view.node_at(host) is not None and is_cut_off(joiner):
+                todo, commands = let_in(view, lacks, joiner)
+            yield Seen(
+                f"the server on {view.name_at(host)} is a member of {has} and not of {lacks}{state}",
+                f"{has} and {lacks} tolerate different failures: what one survives costs the other its majority",
+                todo,
+                commands,
+                (*_listed(view, has, f"has {host}"), *_listed(view, lacks, f"has no {host}")),
+                (host,),
+                (lacks.value,),
+            )
+
+
+def _listed(view: ClusterView, database: Database, words: str) -> list[str]:
+    """Evidence from the list of servers in the status that counts; nothing without such a status."""
+    teller = health.teller(view, database)
+    return [f"{database} status of {teller[0]}: Servers: {words}"] if teller is not None else []
+
+
+@condition("pending-addition", explains=("LEADER", "ALIVE", "HALFWAY", "PODS", "DRIFT", "label"))
+def pending_addition(view: ClusterView, files: Files) -> Iterator[Check]:
+    """A finding for each server that joins."""
+    members = health.all_member_hosts(view)
+    for database in DATABASES:
+        for joiner in joiners(view, database):
+            if joiner.host in members and not joiner.phase:
+                continue  # a member of the other database alone: that condition tells of it
+            waits = reason(view, database, joiner)
+            if is_stuck(view, database, joiner) and is_cut_off(joiner):
+                todo, commands = let_in(view, database, joiner)
+            elif is_stuck(view, database, joiner):
+                todo, commands = "", ()
+            else:
+                todo = "wait until it is in, then look again; if nothing moves for ten minutes, ask it what it sees"
+                commands = (kubectl.ask(view, database, joiner.node), kubectl.server_log(view, database, joiner.node))
+            said = []
+            if joiner.phase and (pair := view.leader(database)) is not None:
+                said.append(f"{database} status of {pair[0]}: Adding server {joiner.sid4} ({joiner.phase})")
+            if joiner.status is not None:
+                said.append(f"{database} status of {joiner.node}: Status: {joiner.status.status}")
+            yield Seen(
+                f"server {joiner.sid4} on {joiner.node} is joining {database}: {waits}",
+                "one change of the configuration at a time: another would wait for this one, or be lost with it",
+                todo,
+                commands,
+                tuple(said),
+                (joiner.host,),
+                (database.value,),
+            )
+
+
+@condition("starts-anew", explains=("ALIVE", "PODS"))
+def starts_anew(view: ClusterView, files: Files) -> Iterator[Check]:
+    """A finding for each server that says so while another one leads its cluster."""
+    for report in view.reports:
+        pair = view.leader(report.database)
+        if pair is None or not report.error.startswith(statements.ANEW):
+            continue
+        name = report.node
+        yield Seen(
+            f"the {report.database} server on {name} has just started anew and leads only itself; {pair[0]} leads "
+            f"{report.database}",
+            "it has no data, and follows the leader once it has heard from it",
+            f"wait a minute, then look again; if it stays so, let it join again: ovnswap plan repair {name}",
+            (),
+            (f"{report.database} status of {name}: {report.error}",),
+            (host_told_by(view, report),),
+            (report.database.value,),
+        )
+
+
+@condition("dropped-database", explains=("ALIVE", "PODS"))
+def dropped_database(view: ClusterView, files: Files) -> Iterator[Check]:
+    """A finding for each member whose own server knows nothing of the cluster, while another one leads it."""
+    for database in DATABASES:
+        for server in configured(view, database) if view.leader(database) is not None else ():
+            report = server.report
+            if report is None or report.status is not None or not has_no_cluster(report.error):
+                continue
+            yield Seen(
+                f"{server.name} is a member of {database}, and its server there knows of no cluster",
+                "it was kicked, or has dropped its database: waiting does not bring it back",
+                evidence=(f"{database} server on {server.name}: {report.error}",),
+                hosts=(server.host,),
+                databases=(database.value,),
+            )

@@ -1,0 +1,88 @@
+"""Conditions that are also among a plan's own checks (:mod:`harness.procedures.diagnosis.plan_checks`), with the same
+ids."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from dataclasses import replace
+
+from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Fact, health, preflight
+from harness.cluster.preflight import WARN, Check
+from harness.procedures.diagnosis import advice_commands as kubectl
+from harness.procedures.diagnosis import plan_checks
+from harness.procedures.diagnosis.base import Condition, Files, Seen, condition
+from harness.procedures.diagnosis.servers import configured, pods_are_listed, unheard
+from harness.procedures.steps.command_lines import every_status
+
+
+def refused(checks: Iterable[Check], name: str) -> list[Check]:
+    """The refusals among a plan's own ``checks`` that have this id."""
+    return [check for check in checks if check.id == name and check.verdict == preflight.REFUSED]
+
+
+def _open(checks: Iterable[Check]) -> Iterator[Check]:
+    """The ``checks`` that are not ok, without their advice: the way out is searched for later."""
+    return (replace(check, todo="", commands=()) for check in checks if check.verdict != preflight.OK)
+
+
+DRIFT = Condition(id="DRIFT", forbids=False, find=lambda view, files: _open(plan_checks.drift(view)), general=True)
+HALFWAY = Condition(id="HALFWAY", find=lambda view, files: _open(plan_checks.halfway(view, ())), general=True)
+PODS = Condition(id="PODS", find=lambda view, files: refused(plan_checks.pods(view), "PODS"), general=True)
+
+
+@condition("VERSION", forbids=False, general=True)
+def release(view: ClusterView, files: Files) -> Iterator[Check]:
+    """A warning, because only plans that kick before NODE_IPS is changed are refused for it. If the release is unknown,
+    the advice to kick begins with looking it up."""
+    for check in refused(plan_checks.version(view, kick_first=True), "VERSION"):
+        yield replace(check, verdict=WARN)
+
+
+@condition("ROLLOUT", general=True)
+def rollout(view: ClusterView, files: Files) -> Iterator[Check]:
+    """At most one finding: pods of more than one template, or a rollout that is held."""
+    workload = view.workload(CENTRAL)
+    pods = [pod for pod in view.pods_of(CENTRAL) if pod.active and pod.node]
+    templates = len({pod.template for pod in pods})
+    if workload is None or (templates < 2 and not workload.paused):
+        return
+    at = f"deployment/{CENTRAL} -n {view.namespace}"
+    addresses = len({pod.env.get("NODE_IPS") for pod in pods}) > 1
+    if workload.paused:
+        seen = f"the rollout of {CENTRAL} is paused" + (", and its pods have different NODE_IPS" if addresses else "")
+        todo = "if a run of ovnswap was cut off, run the same command again: it goes on from here; else find out who "
+        todo += f"paused it, then: kubectl rollout resume {at}"
+    else:
+        seen = f"another rollout of {CENTRAL} is under way: its pods have {templates} templates"
+        is_stuck = view.knows(Fact.LABELLED) and workload.replicas > len(view.labelled())  # a pod finds no node
+        todo = "" if is_stuck else f"wait until it is done: kubectl rollout status {at}"
+    evidence = tuple(f"pod {pod.name}: template {pod.template or '?'}" for pod in pods)
+    yield Seen(seen, "the order in which its pods restart can't be chosen", todo, (), evidence)
+
+
+@condition("GHOST", explains=("ALIVE",), general=True)
+def ghost(view: ClusterView, files: Files) -> Iterator[Check]:
+    """The refusals of the plans' check with the same name."""
+    for check in _open(refused(plan_checks.raft(view), "GHOST")):
+        database, host = Database(check.databases[0]), check.hosts[0]
+        here, _ = health.ghosts_at(view, database, host)
+        listed = f"{database}: Servers: lists {' and '.join(entry.sid4 for entry in here)} at {host}"
+        yield replace(check, evidence=(listed,))
+
+
+@condition("ALIVE", explains=("PODS",), general=True)
+def silent_member(view: ClusterView, files: Files) -> Iterator[Check]:
+    """The refusals of the plans' check with the same name, with what other servers say about that member."""
+    for check in _open(refused(plan_checks.raft(view), "ALIVE")):
+        servers = [s for name in check.databases for s in configured(view, Database(name)) if s.host in check.hosts]
+        waits = next((words for one in servers if (words := plan_checks.awaited(view, one.database, one.host))), "")
+        told = replace(check, todo=waits, evidence=tuple(f"{server.database}: {unheard(server)}" for server in servers))
+        causes = [one.pod.reason for one in servers if one.pod is not None and "its log: " in one.pod.reason]
+        told = replace(told, why=f"its pod: {causes[0]}") if causes else told
+        if servers and not pods_are_listed(view):
+            asked = tuple(kubectl.ask(view, server.database, server.name) for server in servers)
+            told = replace(told, todo="ask it, and add what it prints", commands=asked)
+        elif view.unknown and waits.startswith("its pod runs") and any(one.report is None for one in servers):
+            asked = tuple(every_status(database, view.namespace) for database in DATABASES)
+            told = replace(told, todo=f"add what these print; {waits}", commands=asked)
+        yield told

@@ -1,0 +1,79 @@
+"""What is wrong with the texts about a cluster: they are out of date, not understood, or incomplete."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from harness.cluster import DATABASES, ClusterView, Remark, health
+from harness.cluster.preflight import Check
+from harness.procedures.diagnosis.advice_commands import namespaced
+from harness.procedures.diagnosis.base import Files, Seen, condition
+from harness.procedures.diagnosis.servers import is_untold, pods_are_listed
+from harness.procedures.steps.command_lines import every_status
+from harness.util.quoting import word
+
+MOST = 10
+"""Lines that a finding names as its evidence."""
+
+
+@condition("changed-since")
+def changed_since(view: ClusterView, files: Files) -> Iterator[Check]:
+    """One finding for all parts of the cluster that a command may have changed since they were looked at."""
+    told = [one for one in view.remarks if one.outdated]
+    if not told:
+        return
+    parts = [*dict.fromkeys(part for one in told for part in one.outdated)]
+    where = namespaced(view)
+    looks = {
+        **{database.value: f"kubectl ko {database} status" for database in DATABASES},
+        "the pods": f"kubectl get pod {where} -o wide",
+        "the nodes": "kubectl get node -o wide",
+    }
+    last = told[-1]
+    yield Seen(
+        f"{' and '.join(parts)} may have changed since: {last.line}",
+        f"{last.place}: what was looked at before that does not tell how it is now",
+        "look again, and give what this prints" if len(parts) == 1 else "look again, and give what these print",
+        tuple(looks[part] for part in parts),
+        tuple(_quoted(one) for one in told[-MOST:]),
+        databases=tuple(database.value for database in DATABASES if database.value in parts),
+        forbids_all=True,
+    )
+
+
+def _quoted(one: Remark) -> str:
+    return f"{one.place}: {one.line}"
+
+
+@condition("not-understood", forbids=False)
+def not_understood(view: ClusterView, files: Files) -> Iterator[Check]:
+    """One finding for all lines that may tell of a fault and were not understood."""
+    told = [one for one in view.remarks if not one.outdated]
+    if told:
+        more = f", and {len(told) - 1} more" if len(told) > 1 else ""
+        yield Seen(
+            f"{told[0].place} is not understood: {told[0].line}{more}",
+            "it may tell of a fault, or of a change",
+            "see what it means for the databases; take it out of the text if it means nothing",
+            evidence=tuple(_quoted(one) for one in told[:MOST]),
+        )
+
+
+@condition("partly-told", general=True)
+def partly_told(view: ClusterView, files: Files) -> Iterator[Check]:
+    """A text has a status or the pods alone, and lacks the rest: one finding for all that is missing."""
+    told = [f"{database} status of {node}" for database in DATABASES for node, _ in view.statuses(database)]
+    told += ["the pods"] * pods_are_listed(view)
+    missing = {str(db): every_status(db, view.namespace) for db in DATABASES if is_untold(view, db)}
+    if not pods_are_listed(view):
+        missing["the pods"] = f"kubectl get pod -n {word(view.namespace)} -o wide | grep central"
+    fine = [str(db) for db in DATABASES if any(view.statuses(db)) and not health.problems(view, db)]
+    known = f"{' and '.join(fine)} {'are' if len(fine) > 1 else 'is'} in order; " if fine else ""
+    if told and missing:
+        yield Seen(
+            f"{known}nothing is known of {' and '.join(missing)}",
+            "nb and sb have leaders, members and troubles of their own, and a plan is about nodes",
+            "add what this prints" if len(missing) == 1 else "add what these print",
+            tuple(missing.values()),
+            (f"there is only: {', '.join(told)}",),
+        )

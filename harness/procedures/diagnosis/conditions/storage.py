@@ -1,0 +1,192 @@
+"""What is wrong with the files of members: their storage, their disk, and what kube-ovn-monitor does about it."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+from dataclasses import replace
+
+from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Fact, Report, health
+from harness.cluster.database_copy import is_foreign
+from harness.cluster.preflight import Check
+from harness.procedures.diagnosis import advice_commands as kubectl
+from harness.procedures.diagnosis.base import Files, Seen, condition
+from harness.procedures.diagnosis.servers import GONE_MS, configured, host_told_by, unheard
+from harness.procedures.diagnosis.unread_files import UNREAD_FILE, check_readable
+from harness.procedures.steps import ScaleMonitor
+from harness.procedures.steps import command_lines as lines
+from harness.procedures.steps.clients import may_run
+from harness.util.quoting import Expression
+
+
+@condition("inconsistent-data")
+def inconsistent_data(view: ClusterView, files: Files) -> Iterator[Check]:
+    """A finding for each server whose storage has an error; a full disk has a condition of its own."""
+    for report in view.reports:
+        said = storage_of(report)
+        if said is not None and said != "ok" and not WORDS.search(said) and not is_replaced(said):
+            database, name = report.database, report.node
+            host = host_told_by(view, report)
+            sound = {one.server_id[:4] for node, one in view.statuses(database) if node != name and one.storage == "ok"}
+            fine = all(one.sid4 in sound or view.name_at(one.address) == name for one in health.members(view, database))
+            server = f"server {report.status.server_id[:4]}" if report.status is not None else "the server"
+            yield Seen(
+                f"the {database} database of {server} on {name} is damaged: {said}",
+                "it applies no more changes, serves old data, and counts as alive in every other check",
+                "" if fine else "see that the others say `status: ok`: only from them can it get a sound copy",
+                () if fine else (_all_storage(view, database),),
+                (f"{database} status of {name}: status: {said}",),
+                (host,),
+                (database.value,),
+                forbids_all=not fine,
+            )
+
+
+def is_replaced(said: str) -> bool:
+    """Whether the server is fine, and only its file has been replaced."""
+    return said.endswith(" is standalone")
+
+
+def storage_of(report: Report) -> str | None:
+    """What a server says about its storage, even if it answered nothing else."""
+    if report.status is not None:
+        return report.status.storage and report.status.storage.strip()
+    return report.error.removeprefix("status: ") if report.error.startswith("status: ") else None
+
+
+@condition("replaced-file")
+def replaced_file(view: ClusterView, files: Files) -> Iterator[Check]:
+    """A finding for each server whose file in the directory is not its own."""
+    for report in view.reports:
+        said = storage_of(report) or ""
+        if not is_replaced(said):
+            continue
+        database, name = report.database, report.node
+        compact = f"ovn-appctl -t {database.control} ovsdb-server/compact {database.schema}"
+        yield Seen(
+            f"{database}'s file on {name} was replaced by a copy without raft; its server goes on with the old file",
+            "when its pod restarts, this member is lost",
+            "do not restart that pod; stop kube-ovn-monitor, which does this, and let the server write its file again",
+            (*ScaleMonitor(0).commands(view), kubectl.in_pod(view, name, compact)),
+            (f"{database} status of {name}: status: {said}",),
+            (host_told_by(view, report),),
+            (database.value,),
+        )
+
+
+def _all_storage(view: ClusterView, database: Database) -> str:
+    """A command that prints the state of every server's storage."""
+    pods = f"$(kubectl get pod {kubectl.namespaced(view)} -l app={CENTRAL} -o name)"
+    return f"for p in {pods}; do {lines.storage_line(view, database, '$p', Expression('$p'))}; done"
+
+
+WORDS = re.compile(r"no space left|disk full|quota exceeded|read-only file system|input/output error", re.I)
+"""What the operating system says when a write fails for good."""
+
+
+@condition("disk-full", explains=("ALIVE", "PODS"))
+def disk_full(view: ClusterView, files: Files) -> Iterator[Check]:
+    """A finding for each server that has given up after a failed write, or names the disk."""
+    for database in DATABASES:
+        for report in (one for one in view.reports if one.database is database):
+            status = report.status
+            told = report.error if status is None else status.storage or ""
+            words = WORDS.search(told)
+            failed = status is not None and status.status == "failed"
+            if words is None and not failed:
+                continue
+            host = host_told_by(view, report)
+            said = "Status: failed" if failed else told
+            stopped = ScaleMonitor(0).commands(view) if may_run(view) else ()
+            started = ScaleMonitor(1).commands(view) if may_run(view) else ()
+            yield Seen(
+                f"the {database} server on {report.node} can't write to its disk: {said}",
+                "it takes part in nothing until it is started again, and a restart on a full disk damages the file",
+                f"make room on {report.node}, then restart its pod",
+                (
+                    *stopped,  # it would put what it could write of a copy in the place of nb's file
+                    kubectl.in_pod(view, report.node, f"df -h {kubectl.DIRECTORY_IN_POD}"),
+                    kubectl.restart(view, report.node, DATABASES),
+                    kubectl.until_it_votes(view, database, host),
+                    *started,
+                ),
+                (f"{database} status of {report.node}: {said}",),
+                (host,),
+                (database.value,),
+            )
+
+
+@condition("damaged-file", explains=("ALIVE", "PODS"))
+def damaged_file(view: ClusterView, files: Files) -> Iterator[Check]:
+    """A finding for each member whose container ends again and again, while one of its databases follows the leader and
+    the other has long been silent. A member that is starting, or is cut off, looks alike for a while."""
+    for database, other in (DATABASES, DATABASES[::-1]):
+        well = {one.host for one in configured(view, other) if one.status is not None and one.status.has_leader}
+        for server in configured(view, database) if view.leader(database) is not None else ():
+            half, pod = not server.takes_part and server.host in well, server.pod
+            silent = server.heard_ms is None or server.heard_ms >= GONE_MS
+            if half and silent and server.node and pod and not pod.ready and (pod.restarts or pod.reason):
+                yield Seen(
+                    f"the {database} server {server.entry.sid4} on {server.name} does not run, though {other} does "
+                    f"there ({pod.reason or 'not Ready'}, {pod.restarts} restarts): its file is most likely damaged",
+                    "the node itself is fine and need not be replaced; until then this database tolerates one failure "
+                    "less",
+                    evidence=(f"{database}: {unheard(server)}", f"{other}: the server on {server.name} takes part"),
+                    hosts=(server.host,),
+                    databases=(database.value,),
+                )
+
+
+@condition("storage-not-asked", forbids=False)
+def storage_not_asked(view: ClusterView, files: Files) -> Iterator[Check]:
+    """One finding for all servers that nobody has asked. Without a leader a database has other troubles first."""
+    if view.knows(Fact.STORAGE):
+        return
+    untold = {db: [node for node, status in view.statuses(db) if status.storage is None] for db in DATABASES}
+    asked = [database for database in DATABASES if untold[database] and view.leader(database) is not None]
+    if not asked:
+        return
+    names = " and ".join(f"{database} on {', '.join(untold[database])}" for database in asked)
+    yield Seen(
+        f"it is not known whether the storage of {names} is ok",
+        "cluster/status looks the same on a server whose database is damaged",
+        "see that every server says `status: ok`",
+        tuple(_all_storage(view, database) for database in asked),
+        tuple(
+            f"{database} status of {node}: it has no line status:" for database in asked for node in untold[database]
+        ),
+        databases=tuple(database.value for database in asked),
+    )
+
+
+@condition(UNREAD_FILE, forbids=False)
+def unread_file(view: ClusterView, files: Files) -> Iterator[Check]:
+    """Warn about each node whose database files could not be read. Plans that would give them up are refused."""
+    for node in view.nodes:
+        for check in check_readable(view, files, node):
+            yield replace(check, verdict="", todo="fix this error; until then, keep these files")
+
+
+@condition("FILES", forbids=False, general=True)
+def stale_files(view: ClusterView, files: Files) -> Iterator[Check]:
+    """A warning for each node that is in neither raft nor NODE_IPS and has files, or a saved raft header alone."""
+    members = health.all_member_hosts(view)
+    for node in view.nodes:
+        names = files[node.name].databases if node.name in files else ()
+        if not names or node.address in members or node.address in view.node_ips:
+            continue
+        led = all(view.leader(database) is not None for database in DATABASES)
+        there = [db for db in DATABASES if {db.file, db.header} & set(names)]
+        away = [one for db in there for one in kubectl.move_away(view, db, node.name)]
+        is_leftover = any(is_foreign(view, replace(copy, node=node.name)) for copy in files[node.name].copies)
+        origin = "; the files belong to another Kubernetes cluster" if is_leftover else ""
+        yield Seen(
+            f"{', '.join(names)} on {node.name}, which is no member{origin}",
+            "a server that starts from them crash-loops, or joins with a dead id",
+            f"put them aside before {node.name} runs ovn-central again (ovnswap plan add does it)"
+            if led
+            else "keep them until both databases have a leader: they may be the last copy",
+            tuple(dict.fromkeys(away)) if led else (),
+            tuple(f"{kubectl.DIRECTORY_IN_POD} of {node.name}: {name}" for name in names),
+            (node.address,),
+        )

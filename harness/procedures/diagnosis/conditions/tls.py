@@ -1,0 +1,81 @@
+"""Servers that run and do not accept each other, because of TLS."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from harness.cluster import CENTRAL, DATABASES, ClusterView
+from harness.cluster.preflight import Check
+from harness.procedures.diagnosis import advice_commands as kubectl
+from harness.procedures.diagnosis.base import Files, Seen, condition
+from harness.procedures.diagnosis.servers import configured
+from harness.procedures.diagnosis.stray_servers import other_scheme
+
+
+def _switched(view: ClusterView) -> tuple[str, tuple[str, ...]]:
+    """(what a server that is made now speaks, the databases whose members speak something else); "" if none does."""
+    central = view.workload(CENTRAL)
+    given = [central.env] if central is not None else []
+    given += [pod.env for pod in view.pods_of(CENTRAL) if pod.active]
+    said = next((env["ENABLE_SSL"] for env in given if "ENABLE_SSL" in env), None)
+    own = "tcp" if said in ("", "false") else "ssl"  # as start-db.sh reads it
+    names = tuple(str(db) for db in DATABASES if said is not None and other_scheme(view, db, own))
+    return own if names else "", names
+
+
+@condition("tls-off", explains=("majority-away", "LEADER", "ALIVE", "PODS", "ROLLOUT"))
+def tls_off(view: ClusterView, files: Files) -> Iterator[Check]:
+    """One finding for both databases. It is the cause of all that is silent meanwhile."""
+    own, names = _switched(view)
+    if own == "tcp":
+        yield Seen(
+            f"the members of {' and '.join(names)} speak ssl, and a server that starts gets no keys: it is cut off",
+            f"ENABLE_SSL of {CENTRAL} was switched off after the databases were made; each restart costs a member",
+            "restart no pod; set ENABLE_SSL back to true for all of Kube-OVN (Helm: networking.ENABLE_SSL): members "
+            "that are cut off come back by that, and nothing is lost",
+            evidence=(f"ENABLE_SSL of {CENTRAL}: false", f"{' and '.join(names)}: members at ssl: addresses"),
+            databases=names,
+            forbids_all=True,
+        )
+
+
+@condition("tls-rotation", explains=("ALIVE",))
+def tls_rotation(view: ClusterView, files: Files) -> Iterator[Check]:
+    """A finding for each member that runs, as Kubernetes says, and that its leader has no TLS connection to."""
+    for database in DATABASES:
+        pair = view.leader(database)
+        if pair is None or not pair[1].address.startswith("ssl:"):
+            continue
+        up = {connection.nickname for connection in pair[1].connections if connection.connected}
+        for server in configured(view, database):
+            runs = server.node is not None and server.node.ready and server.pod is not None and server.pod.ready
+            if server.entry.is_self or not runs or server.entry.nickname in up or not pair[1].connections:
+                continue
+            yield Seen(
+                f"the {database} servers on {pair[0]} and {server.name} run and have no TLS connection",
+                "for up to two minutes after a new certificate the nodes have different ones",
+                "wait two minutes, then look again; if it stays, compare the certificates on both nodes",
+                tuple(
+                    kubectl.in_pod(view, node, "sha256sum /var/run/tls/cacert /var/run/tls/cert")
+                    for node in (pair[0], server.name)
+                ),
+                (f"{database} status of {pair[0]}: Connections: has none to {server.entry.nickname}",),
+                (server.host,),
+                (database.value,),
+                forbids_all=True,
+            )
+
+
+@condition("tls-switched", general=True)
+def tls_switched(view: ClusterView, files: Files) -> Iterator[Check]:
+    """One finding for both databases. Only plans that let a server join, or join anew, are refused for it."""
+    own, names = _switched(view)
+    if own == "ssl":
+        yield Seen(
+            f"a new server would speak ssl, and the members of {' and '.join(names)} speak tcp: it would never get in",
+            f"ENABLE_SSL of {CENTRAL} was changed after the databases were made, and a server keeps its address",
+            "set ENABLE_SSL back to false for all of Kube-OVN (Helm: networking.ENABLE_SSL); or let the databases be "
+            "made anew: ovnswap explain tls-switched",
+            evidence=(f"ENABLE_SSL of {CENTRAL}: true", f"{' and '.join(names)}: members at tcp: addresses"),
+            databases=names,
+        )

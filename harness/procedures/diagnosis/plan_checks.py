@@ -1,0 +1,348 @@
+"""Named checks before a procedure runs, each with a verdict and a reason. A check has advice if only a person can mend
+it; for the others :mod:`harness.procedures.remedies` finds a plan."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+
+from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Fact, Node, Pod, health, nb_leader, placement
+from harness.cluster.addresses import host_of, split_list
+from harness.cluster.preflight import INTEGRITY_CHECK_RELEASES, OK, REFUSED, WARN, Check
+from harness.procedures.diagnosis import node_lists as lists
+
+
+def quorum(view: ClusterView, leavers: Iterable[str]) -> list[Check]:
+    """Q-STRICT: the configuration without ``leavers`` must have a live majority, which OVSDB does not check itself."""
+    checks = []
+    for database in DATABASES:
+        for host in leavers:
+            safe, members, live, needed = health.removal_keeps_quorum(view, database, host)
+            seen = f"{database}: after removing {host}: {members} members, {live} live, {needed} needed"
+            if safe:
+                checks.append(Check("Q-STRICT", OK, seen))
+                continue
+            why = "there would be no leader, though ovsdb-server would accept this kick"
+            checks.append(Check("Q-STRICT", REFUSED, seen, why, databases=(database.value,)))
+    return checks
+
+
+def raft(view: ClusterView, ignore: Iterable[str] = ()) -> list[Check]:
+    """LEADER, GHOST, ALIVE: both databases in order on every member except the hosts in ``ignore``."""
+    skipped = frozenset(ignore)
+    checks = []
+    for database in DATABASES:
+        name = database.value
+        leader = [
+            _disorder("LEADER", problem, (), name, _leader_todo(view, database))
+            for problem in health.leader_problems(view, database, skipped)
+        ]
+        checks += leader or [Check("LEADER", OK, f"{name} has one leader, with an entry of its own term committed")]
+        led = view.leader(database) is not None
+        ghosts = zip(health.duplicate_problems(view, database), health.doubled_hosts(view, database), strict=True)
+        checks += [_disorder("GHOST", problem, (host,), name) for problem, host in (ghosts if led else ())] or [
+            Check("GHOST", OK, f"{name} has one server at each address")
+        ]
+        others = list(_silent(view, database, skipped)) if led else []
+        checks += others or [Check("ALIVE", OK, f"{name}: every member answers and is caught up")]
+    return checks
+
+
+def _disorder(name: str, seen: str, hosts: tuple[str, ...], database: str, todo: str = "") -> Check:
+    why = "a change may only be asked of a cluster in order"
+    return Check(name, REFUSED, seen, why, todo, hosts=hosts, databases=(database,))
+
+
+def _leader_todo(view: ClusterView, database: Database) -> str:
+    """What to do about a leader that is not ready for a change; "" without a leader."""
+    pair = view.leader(database)
+    if pair is None:
+        return ""
+    if view.leader_is_derived(database):
+        return f"add the status of {pair[0]}: ovnswap status has the command"
+    if pair[1].change_pending:
+        return "wait until it is done, then look again: ovnswap status names the server and what it waits for"
+    reach = f"see that the members reach each other on port {database.raft_port}"
+    return f"wait ten seconds, then look again; if it stays, {reach}"
+
+
+def _silent(view: ClusterView, database: Database, ignore: frozenset[str]) -> Iterator[Check]:
+    """ALIVE for each member that is not a caught-up voter, and for each server of another cluster."""
+    leader = view.leader(database)
+    assert leader is not None, "raft() has looked"
+    for problem in health.foreign_problems(view, database, ignore):
+        hosts = tuple(host_of(s.address) for _, s in view.statuses(database) if s.server_id[:4] in problem.split())
+        yield _disorder("ALIVE", problem, hosts, database.value)
+    for entry in leader[1].servers:
+        host = host_of(entry.address)
+        for problem in health.server_problems(view, database, entry, leader[1]) if host not in ignore else ():
+            yield _disorder("ALIVE", problem, (host,), database.value, awaited(view, database, host))
+
+
+VAIN_ELECTIONS = 10
+"""Terms that a server may be ahead of the leader while it only starts: a leader that heard of a higher term would step
+down."""
+
+
+SILENT_MS = 90_000
+"""Milliseconds in which a silent member may only be restarting, or Kubernetes may not know yet that its machine is down
+(40 seconds: kube-controller-manager's node-monitor-grace-period)."""
+
+
+def awaited(view: ClusterView, database: Database, host: str) -> str:
+    """Advice for the member at ``host``, which is not caught up: to wait, or to mend its connection; "" if it does not
+    run. A server that answers is never to be replaced."""
+    own = (s for _, s in view.statuses(database) if not health.is_foreign(view, database, s))
+    answer = next((status for status in own if host_of(status.address) == host), None)
+    node = view.node_at(host)
+    leader = view.leader(database)
+    if answer is None and (node is None or not node.ready or lists.typed(view, (host,))):
+        return ""
+    if answer is None and any(
+        hosts and host not in hosts for hosts in (health.member_hosts(view, db) for db in DATABASES)
+    ):
+        return ""  # a pod that is out of one database fails its health check again and again
+    if answer is None and node is not None and _is_fresh(view, node):
+        ready = f"wait until it is Ready (kubectl get pod -n {view.namespace} -w), then look again"
+        return f"its pod has just been replaced: {ready}"
+    if answer is None:
+        entries = leader[1].entry_at(host) if leader is not None else ()
+        heard = min((entry.last_msg_ms for entry in entries if entry.last_msg_ms is not None), default=SILENT_MS)
+        pod = view.central_pod(node.name) if node is not None else None
+        if heard < SILENT_MS and pod is not None and not pod.ready and pod.restarts > 2:
+            return ""  # it falls silent again and again
+        if heard < SILENT_MS:
+            return "wait a minute, then look again: it has only just fallen silent"
+        runs = pod is not None and pod.phase == "Running" and not pod.reason
+        reach = f"see that {view.name_at(host)} and the others reach each other on port {database.raft_port}"
+        return f"its pod runs: {reach}; if they do, and it stays silent, restart that pod" if runs else ""
+    if leader is not None and answer.server_id[:4] not in [entry.sid4 for entry in leader[1].servers]:
+        return ""  # another server has taken its place
+    elections = answer.term - leader[1].term if leader is not None and not answer.has_leader else 0
+    reach = f"see that the others reach {host} on port {database.raft_port}, and it them"
+    if elections > VAIN_ELECTIONS:
+        return f"it has held {elections} elections that no other server has heard of: {reach}"
+    is_alone = answer.role == "candidate" or "disconnected" in answer.status
+    late = reach if is_alone else "and falls further behind, make room on its disk, and restart its pod"
+    return f"wait a minute until it has caught up, then look again; if it stays{',' * is_alone} {late}"
+
+
+def drift(view: ClusterView) -> list[Check]:
+    """DRIFT: NODE_IPS, OVN_DB_IPS, labels and raft addresses must agree."""
+    central = view.workload(CENTRAL)
+    if central is None:
+        return [
+            Check("DRIFT", REFUSED, f"there is no deployment/{CENTRAL} in {view.namespace}", todo="name the namespace")
+        ]
+    if not view.knows(Fact.NODE_IPS):
+        return [Check("DRIFT", OK, "NODE_IPS is not known, so nothing can be compared with it")]
+    listed = set(view.node_ips)
+    found = []
+    for database in DATABASES:
+        if (hosts := set(health.member_hosts(view, database))) and hosts != listed:
+            found.append((f"{database} has members {_names(hosts)}, NODE_IPS lists {_names(listed)}", hosts ^ listed))
+    labelled = {node.address for node in view.labelled()}
+    if labelled != listed and view.knows(Fact.LABELLED):
+        found.append((f"the label is on {_names(labelled)}, NODE_IPS lists {_names(listed)}", labelled ^ listed))
+    if central.replicas != len(listed):
+        found.append((f"{CENTRAL} has {central.replicas} replicas, and NODE_IPS {len(listed)} addresses", set()))
+    for workload in view.workloads if view.knows(Fact.CLIENTS) else ():
+        clients = set(split_list(workload.env.get("OVN_DB_IPS", "")))
+        if clients and clients != listed:
+            seen = f"{workload.ref} has OVN_DB_IPS {_names(clients)}, NODE_IPS lists {_names(listed)}"
+            found.append((seen, clients ^ listed))
+    if not found:
+        return [Check("DRIFT", OK, "NODE_IPS, OVN_DB_IPS, labels, replicas and members agree")]
+    seen, about = "; ".join(words for words, _ in found), tuple(sorted({host for _, one in found for host in one}))
+    return [Check("DRIFT", WARN, seen, "these drift apart unseen", hosts=about)]
+
+
+def halfway(view: ClusterView, own: Iterable[str]) -> list[Check]:
+    """HALFWAY: no other node is half in or half out: raft and NODE_IPS agree on every host but the plan's ``own``."""
+    listed = set(view.node_ips)
+    configured = health.all_member_hosts(view)
+    checks = []
+    for host in sorted((listed ^ configured) - set(own)) if listed and configured else ():
+        half = "is in NODE_IPS and no member" if host in listed else "is a member and not in NODE_IPS"
+        why = "two changes at once can't be steered"
+        checks.append(Check("HALFWAY", REFUSED, f"{view.name_at(host)} {half}", why, hosts=(host,)))
+    return checks or [Check("HALFWAY", OK, "no other node is half in or half out")]
+
+
+def _names(hosts: set[str]) -> str:
+    return ",".join(sorted(hosts)) or "nothing"
+
+
+def pods(view: ClusterView, ignore: Iterable[str] = (), leaver: str = "") -> list[Check]:
+    """PODS: every ovn-central pod Ready, so that a rollout can be steered; except for pods on nodes in ``ignore``.
+
+    Where the dead ``leaver`` was drained, or its Node deleted, its pod has a replacement that finds no node until the
+    plan has run.
+    """
+    skipped = frozenset(ignore)
+    central = view.workload(CENTRAL)
+    homeless = central is not None and central.replicas > len(view.labelled())  # an interrupted run leaves that
+    homeless |= bool(leaver) and not any(p.active and p.node == leaver for p in view.pods_of(CENTRAL))
+    here = [p for p in view.pods_of(CENTRAL) if p.active and p.node not in skipped]
+    waiting = [pod.name for pod in here if pod.node is None and pod.phase == "Pending"]
+    # For each member that has lost its node and its pod, a replacement waits for a node until the member is replaced.
+    gone = {host for host in health.all_member_hosts(view) if (node := view.node_at(host)) is None or not node.ready}
+    gone -= {pod.address for pod in view.pods_of(CENTRAL) if pod.active}
+    placeless = waiting if homeless else waiting[: len(gone)]
+    unready = [pod for pod in here if not pod.ready and pod.name not in placeless]
+    if not unready:
+        return [Check("PODS", OK, "every ovn-central pod is Ready")]
+    found, why = [], "a rollout replaces a pod that is not Ready first, whatever is wanted"
+    for pod in unready:
+        node = view.node(pod.node or "")
+        seen = f"pod {pod.name} on {pod.node or 'no node'} is not Ready" + f" ({pod.reason})" * bool(pod.reason)
+        look = f"mend it or wait until it is Ready: kubectl describe pod -n {view.namespace} {pod.name}"
+        host = node.address if node is not None else pod.address
+        todo = look if node is None or node.ready else ""
+        found.append(Check("PODS", REFUSED, seen, why, todo, hosts=(host,) if host else ()))
+    return found
+
+
+def rollout(view: ClusterView, after: tuple[str, ...]) -> list[Check]:
+    """ROLLOUT: no other rollout is under way where a leaver's pod has to be the last that is replaced. ``after`` are
+    the addresses that the procedure ends with: where they are wanted already, the rollout is its own.
+
+    Of several old ReplicaSets the oldest shrinks first, whatever a pod's deletion cost (Kubernetes:
+    ``scaleDownOldReplicaSetsForRollingUpdate``).
+    """
+    central = view.workload(CENTRAL)
+    pods = [pod for pod in view.pods_of(CENTRAL) if pod.active and pod.node]
+    if central is None or view.node_ips == after or len({pod.template for pod in pods}) < 2:
+        return []
+    if central.paused and len({pod.env.get("NODE_IPS") for pod in pods}) > 1:
+        return []  # left by an interrupted run, and resumed step by step
+    at = f"deployment/{CENTRAL} -n {view.namespace}"
+    resume = f"kubectl rollout resume {at}; " if central.paused else ""
+    seen, why = f"another rollout of {CENTRAL} is under way", "the leaver's pod could not be kept for last"
+    return [Check("ROLLOUT", REFUSED, seen, why, f"wait until it is done: {resume}kubectl rollout status {at}")]
+
+
+def starting(view: ClusterView, after: tuple[str, ...], leaver: Node) -> list[Check]:
+    """ROLLOUT: a leaver that seems dead may have a pod that was just replaced, as by a rollout; it would be kicked
+    although it is only starting. Not asked once it was kicked. ``after`` as for :func:`rollout`."""
+    if any(leaver.address not in health.member_hosts(view, database) for database in DATABASES):
+        return []
+    if view.node_ips == after or not leaver.ready or leaver not in view.labelled() or not _is_fresh(view, leaver):
+        return []
+    never = f"if it never does, kubectl label node {leaver.name} {view.label[0]}-, and look again"
+    seen, why = f"the pod on {leaver.name} is only starting", "its servers may be there again in a moment"
+    return [Check("ROLLOUT", REFUSED, seen, why, f"wait until it is Ready; {never}")]
+
+
+START_TIME = 600.0
+"""Seconds that a pod may take until it is Ready: a Deployment's own deadline (progressDeadlineSeconds)."""
+
+
+def _is_fresh(view: ClusterView, node: Node) -> bool:
+    """Whether the pod on ``node`` is being replaced, or is young and has not been Ready yet."""
+    pod = view.central_pod(node.name)
+    waiting = [other for other in view.pods_of(CENTRAL) if other.active and other.node is None]
+    if pod is None or pod.terminating:  # that of a dead node stays, and its replacement waits
+        return any(_is_young(view, other) for other in waiting) or (pod is not None and not waiting)
+    return not (pod.ready or pod.restarts) and _is_young(view, pod)
+
+
+def _is_young(view: ClusterView, pod: Pod) -> bool:
+    return pod.created is None or view.at - pod.created < START_TIME
+
+
+def newcomer(view: ClusterView, node: Node, directory_files: tuple[str, ...] | None) -> list[Check]:
+    """FIRST, FILES, NODE, MEMBER: the node may come in. ``directory_files`` None: its directory was not looked at."""
+    checks = []
+    if not node.ready:
+        seen, why = f"node {node.name} is not Ready", "its server could not join"
+        checks.append(Check("NODE", REFUSED, seen, why, hosts=(node.address,)))
+    elif (closed := placement.closed(view, node)) is not None:
+        seen, todo = f"no pod of {CENTRAL} gets to {node.name}: {closed[0]}", closed[1]
+        checks.append(Check("NODE", REFUSED, seen, "its server could not join", todo))
+    elif node.unschedulable:
+        why = "ovn-central tolerates that and goes there all the same; a reboot may be under way"
+        checks.append(Check("NODE", WARN, f"node {node.name} is cordoned", why, f"kubectl uncordon {node.name}"))
+    pod = view.central_pod(node.name)  # does not start where NODE_IPS lacks its address; the plan restarts it
+    barred = pod is not None and node.address not in split_list(pod.env.get("NODE_IPS", ""))
+    will_return = barred or node.address in nb_leader.blocked_hosts(view)
+    for database in DATABASES:
+        pair = view.leader(database)
+        dead = node.address not in health.live_hosts(view, database) and not will_return
+        if pair is not None and pair[1].entry_at(node.address) and dead:
+            seen = f"{database} has a server at {node.address} already, and it is not alive"
+            why = "a wiped node joins as a second server there"
+            if is_joining_member_restarting(view, node):
+                why = "an unfinished run added this member, and its pod is restarting"
+            checks.append(Check("MEMBER", REFUSED, seen, why, hosts=(node.address,)))
+    if (outcast := _outcast(view, node)) is not None:
+        checks.append(outcast)
+    if directory_files:
+        seen = f"{', '.join(directory_files)} on {node.name} will be removed"
+        checks.append(Check("FILES", WARN, seen, "an old database would crash-loop or join with a dead id"))
+    return checks or [Check("NODE", OK, f"node {node.name} can come in")]
+
+
+def is_joining_member_restarting(view: ClusterView, node: Node) -> bool:
+    """Return whether an unfinished run added ``node`` and the kubelet is still trying to start its pod."""
+    pods = (pod for pod in nb_leader.starting_pods(view) if pod.node == node.name)
+    return lists.is_held(view) and any(nb_leader.node_ips_of(pod) == view.node_ips for pod in pods)
+
+
+def _outcast(view: ClusterView, node: Node) -> Check | None:
+    """LEFT: a newcomer that was a member once, and whose servers have left the cluster or do not run however often they
+    start: it was kicked, and its files say so."""
+    pod = view.central_pod(node.name)
+    if pod is None or not pod.active or not view.knows(Fact.NODE_IPS):
+        return None  # without NODE_IPS it is not known whether it was a member: its address may be new
+    if node.address not in split_list(pod.env.get("NODE_IPS", "")) or pod in nb_leader.blocked_pods(view):
+        return None
+    away = [db for db in DATABASES if node.address not in health.member_hosts(view, db)]
+    reports = {db: view.report(db, node.name) for db in away}
+    left = any(one is not None and one.error == "unknown cluster" for one in reports.values())
+    if not left and (pod.ready or not pod.restarts):
+        return None
+    told = {db: one.status if one is not None else None for db, one in reports.items()}
+    out = [str(db) for db, status in told.items() if status is None or health.is_left_alone(status)]
+    if not out:
+        return None
+    seen = f"{' and '.join(out)} on {node.name} is no member, and does not get in ({pod.restarts} restarts)"
+    why = "a server that was kicked never joins again with its files: somebody, or some automation, has kicked it"
+    return Check("LEFT", REFUSED, seen, why, f"stop what kicks, then: ovnswap plan repair {node.name}")
+
+
+def first_address(view: ClusterView, wanted: tuple[str, ...]) -> list[Check]:
+    """FIRST: the first address of NODE_IPS alone may bootstrap a cluster; it must be one that holds the data.
+
+    Being listed proves nothing: it must be a member of both databases.
+    """
+    members = [health.member_hosts(view, database) for database in DATABASES]
+    if wanted and any(hosts and wanted[0] not in hosts for hosts in members):
+        seen = f"{wanted[0]} would be first in NODE_IPS"
+        why = "the first address with an empty disk creates a second cluster when no leader is seen"
+        return [Check("FIRST", REFUSED, seen, why, "put an old member first")]
+    return [Check("FIRST", OK, f"{wanted[0] if wanted else 'nobody'} stays allowed to bootstrap, and holds the data")]
+
+
+def version(view: ClusterView, kick_first: bool) -> list[Check]:
+    """VERSION: releases whose leader deletes its own database after a kick."""
+    release = view.versions.kube_ovn
+    if not release:
+        why = f"{', '.join(INTEGRITY_CHECK_RELEASES)} delete a database after a kick"
+        return [Check("VERSION", WARN, "the Kube-OVN release is not known", why)]
+    if kick_first and release in INTEGRITY_CHECK_RELEASES:
+        seen = f"Kube-OVN {release} deletes a database with fewer servers than NODE_IPS lists"
+        why = "this order kicks before NODE_IPS is changed"
+        return [Check("VERSION", REFUSED, seen, why, "upgrade Kube-OVN first")]
+    return [Check("VERSION", OK, f"Kube-OVN {release}")]
+
+
+def restarts(view: ClusterView, members_after: int, accept_stall: bool) -> list[Check]:
+    """Q-ROLL: restarting the pods of a two-member cluster one by one stops writes at each of them."""
+    if members_after >= 3:
+        return [Check("Q-ROLL", OK, f"each restart leaves {members_after - 1} of {members_after} members")]
+    seen = f"NODE_IPS can only be changed by restarting each pod of a {members_after}-member cluster"
+    why = "writes stop at each restart, for about a minute in all"
+    if accept_stall:
+        return [Check("Q-ROLL", WARN, seen, why)]
+    todo = "replace the node instead (ovnswap plan replace NODE --with SPARE), or accept it: --accept-stall"
+    return [Check("Q-ROLL", REFUSED, seen, why, todo)]

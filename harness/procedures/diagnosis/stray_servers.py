@@ -1,0 +1,217 @@
+"""Servers that are no members: servers that join a database, members without a node and nodes that run ovn-central for
+nothing, servers that were kicked, and servers of another cluster."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Fact, MemberStatus, Node, NodeFiles, Pod, health
+from harness.cluster.addresses import host_of
+from harness.cluster.raft_status import has_no_cluster
+from harness.procedures.diagnosis import advice_commands as kubectl
+from harness.procedures.diagnosis.base import Files
+from harness.procedures.diagnosis.servers import configured, unheard
+from harness.util.quoting import word
+
+
+@dataclass(frozen=True, slots=True)
+class Joiner:
+    """``phase``: what the leader says about it, "" if it does not know it; ``status``: its own answer."""
+
+    host: str
+    node: str
+    sid4: str
+    phase: str
+    status: MemberStatus | None
+
+
+def joiners(view: ClusterView, database: Database) -> tuple[Joiner, ...]:
+    """Servers that the leader is adding, and servers that say that they are joining."""
+    found: dict[str, Joiner] = {}
+    pair = view.leader(database)
+    own = {
+        host_of(status.address): status for _, status in view.statuses(database) if status.status.startswith("joining")
+    }
+    if pair is not None:
+        adding = [(one.address, one.sid4, one.phase) for one in pair[1].adding]
+        adding += [(s.address, s.sid4, s.phase) for s in pair[1].servers if s.phase and s.phase.startswith("adding")]
+        for address, sid4, phase in adding:
+            host = host_of(address)
+            found[host] = Joiner(host, view.name_at(host), sid4, phase, own.get(host))
+    for host, status in own.items():
+        found.setdefault(host, Joiner(host, view.name_at(host), status.server_id[:4], "", status))
+    return tuple(found.values())
+
+
+def reason(view: ClusterView, database: Database, joiner: Joiner) -> str:
+    """What the joiner waits for, as far as it is known."""
+    status = joiner.status
+    if not health.members(view, database):
+        return f"no member of {database} was asked"
+    if view.leader(database) is None:
+        return f"it waits until {database} has a leader"
+    if status is not None and health.is_foreign(view, database, status):
+        return f"its file names another cluster ({(status.cluster_id or '')[:4]}), as a left-over raft header does"
+    if "catchup" in joiner.phase:
+        return "it is copying the database from the leader"
+    if "committing" in joiner.phase:
+        return "a majority, the new server among them, must still write the new configuration"
+    if joiner.phase:
+        return "another change of the configuration has to end first"
+    if status is None:
+        return "the leader does not know it yet"
+    scheme = _scheme(status.address)
+    if theirs := other_scheme(view, database, scheme):
+        return f"it speaks {scheme}, and the members speak {theirs}: ENABLE_SSL differs"
+    remotes = [host_of(address) for address in status.remotes]
+    if remotes and not {host_of(entry.address) for entry in health.members(view, database)}.intersection(remotes):
+        return f"its file names {', '.join(remotes)} to join, and none of them is a member"
+    if not any(connection.connected for connection in status.connections):
+        return f"it reaches none of {', '.join(remotes) or 'the members'}: network, port or certificate"
+    return "it has a connection, and the leader does not take it in: its file may name a server or cluster of before"
+
+
+def _scheme(address: str) -> str:
+    return address.partition(":")[0]
+
+
+def other_scheme(view: ClusterView, database: Database, scheme: str) -> str:
+    """What all members speak between themselves, if none speaks ``scheme``; else "". A server keeps the address that
+    its file was made with, and Kube-OVN lets a new one ask for the others by its own protocol (start-db.sh)."""
+    theirs = [_scheme(entry.address) for entry in health.members(view, database)]
+    return theirs[0] if theirs and scheme not in theirs and {scheme, *theirs} <= {"tcp", "ssl"} else ""
+
+
+def is_cut_off(joiner: Joiner) -> bool:
+    """Whether the joiner reaches no member: it joins by itself once it does, and nothing else helps."""
+    status = joiner.status
+    return status is not None and not joiner.phase and not any(one.connected for one in status.connections)
+
+
+def let_in(view: ClusterView, database: Database, joiner: Joiner) -> tuple[str, tuple[str, ...]]:
+    """(what to do for a joiner that reaches no member, the commands that show why)."""
+    pair = view.leader(database)
+    running = sorted(health.running_hosts(view, database))
+    remotes = joiner.status.remotes if joiner.status is not None else ()
+    host = host_of(pair[1].address) if pair is not None else next(iter((*running, *map(host_of, remotes))), "")
+    opened = f"timeout 5 bash -c {word(f'</dev/tcp/{host}/{database.raft_port} && echo open')}"
+    todo = f"let {joiner.node} reach {host} on port {database.raft_port}: it joins by itself then. The first command "
+    todo += "prints open if the port is; then the log names the certificate"
+    return todo, (kubectl.in_pod(view, joiner.node, opened), kubectl.server_log(view, database, joiner.node))
+
+
+def is_stuck(view: ClusterView, database: Database, joiner: Joiner) -> bool:
+    """Whether waiting is useless: there is a leader, and it is not adding this server, or can't."""
+    is_foreign = joiner.status is not None and health.is_foreign(view, database, joiner.status)
+    return view.leader(database) is not None and (is_foreign or not joiner.phase)
+
+
+@dataclass(frozen=True, slots=True)
+class Homeless:
+    """A silent member without a node; ``databases`` still have it."""
+
+    host: str
+    databases: tuple[str, ...]
+    evidence: tuple[str, ...]
+
+
+def homeless(view: ClusterView) -> tuple[tuple[Homeless, ...], tuple[Node, ...]]:
+    """(members without a node, nodes whose ovn-central pod runs for nothing). Without a list of all nodes, a member
+    that has no pod counts only where such a node is there too."""
+    found: dict[str, list[tuple[str, str]]] = {}
+    for database in DATABASES:
+        for server in configured(view, database):
+            if server.node is None and not server.takes_part and not server.connected:
+                found.setdefault(server.host, []).append((database.value, f"{database}: {unheard(server)}"))
+    members = tuple(
+        Homeless(host, tuple(name for name, _ in told), tuple(words for _, words in told))
+        for host, told in found.items()
+    )
+    strangers = _strangers(view)
+    if not view.knows(Fact.NODES) and not strangers:
+        return (), ()
+    return members, strangers
+
+
+def _strangers(view: ClusterView) -> tuple[Node, ...]:
+    """Nodes with a pod that is not Ready and no server in either database, joining ones excepted."""
+    hosts = health.all_member_hosts(view)
+    joining = {joiner.host for database in DATABASES for joiner in joiners(view, database)}
+    bound = {pod.node for pod in view.pods_of(CENTRAL) if pod.active and not pod.ready and pod.node is not None}
+    found = [node for node in view.nodes if node.name in bound and node.address not in hosts | joining]
+    return tuple([node for node in found if node in view.labelled()] or found)  # a node that has moved keeps its label
+
+
+def find(view: ClusterView) -> tuple[tuple[Node, Pod], ...]:
+    """The nodes of NODE_IPS whose servers are no members and have failed to join, with their pods. Empty if the members
+    of a database are not known."""
+    return tuple((node, pod) for node, pod in _outside(view) if _tried(view, node, pod))
+
+
+def others(view: ClusterView) -> tuple[Node, ...]:
+    """The nodes of :func:`find`, and other nodes outside whose pod is Ready though their servers were not asked: these
+    servers are members of some cluster."""
+    asked = {node for database in DATABASES for node, _ in view.statuses(database)}
+    return tuple(
+        node for node, pod in _outside(view) if _tried(view, node, pod) or (pod.ready and node.name not in asked)
+    )
+
+
+def _outside(view: ClusterView) -> tuple[tuple[Node, Pod], ...]:
+    members = [health.member_hosts(view, database) for database in DATABASES]
+    if not all(members):
+        return ()
+    lost, strangers = homeless(view)
+    explained = {host for hosts in members for host in hosts} | {node.address for node in strangers[: len(lost)]}
+    explained |= {joiner.host for database in DATABASES for joiner in joiners(view, database)}
+    found = []
+    for node in view.nodes:
+        pod = next((pod for pod in view.pods_of(CENTRAL) if pod.node == node.name and pod.active), None)
+        if pod is not None and node.address in view.node_ips and node.address not in explained:
+            found.append((node, pod))
+    return tuple(found)
+
+
+def _tried(view: ClusterView, node: Node, pod: Pod) -> bool:
+    """Whether the node's servers have failed to join: they know no cluster, no member answers them, or their pod
+    restarts."""
+    reports = [view.report(database, node.name) for database in DATABASES]
+    told = [report.status for report in reports if report is not None and report.status is not None]
+    if told:
+        return pod.restarts > 0 and all(map(health.is_left_alone, told))
+    return (not pod.ready and pod.restarts > 0) or any(r is not None and has_no_cluster(r.error) for r in reports)
+
+
+def doubtful(view: ClusterView, files: Files) -> tuple[Database, ...]:
+    """Databases with at least as many servers outside as in the cluster that answers. That cluster may be a new one,
+    founded by a server that lost its disk, and only the files can tell. A node whose ``files`` were read does not
+    count: LAST-COPY compares them, and where there are none no data can be lost."""
+    found = []
+    for database in DATABASES:
+        inside = set(health.member_hosts(view, database))
+        outside = [node for node in outside_of(view, database) if not _is_known(view, database, files.get(node.name))]
+        if inside and len(outside) >= len(inside):
+            found.append(database)
+    return tuple(found)
+
+
+def _is_known(view: ClusterView, database: Database, files: NodeFiles | None) -> bool:
+    if files is None or files.names is None:
+        return False
+    teller, read = health.teller(view, database), [one for one in files.copies if one.name == database.file]
+    is_same = teller is not None and any(copy.cluster_id == teller[1].cluster_id for copy in read)
+    return database.file not in files.names or is_same or bool(read and read[0].members and view.leader(database))
+
+
+def outside_of(view: ClusterView, database: Database) -> tuple[Node, ...]:
+    """Nodes whose server should be in ``database`` and is not: nodes outside of both, and members of the other database
+    whose server in this one was not asked."""
+    inside = health.member_hosts(view, database)
+    asked = {node for node, _ in view.statuses(database)}
+    joining = {joiner.host for joiner in joiners(view, database)}
+    elsewhere = health.all_member_hosts(view) - {*inside, *joining}
+    half = [node for node in view.nodes if node.address in elsewhere and node.name not in asked]
+    # A node with a new address may have been a member of another cluster, whose address NODE_IPS still has.
+    left = [host for host in view.node_ips if view.node_at(host) is None and host not in inside]
+    moved = [node for node in _strangers(view) if node.address not in view.node_ips][: len(left)]
+    return (*others(view), *half, *moved)

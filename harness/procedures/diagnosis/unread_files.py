@@ -1,0 +1,36 @@
+"""Checks that keep a plan from giving up a database file whose content is unknown."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from harness.cluster import DATABASES, ClusterView, Database, Node
+from harness.cluster.database_copy import unread_files
+from harness.cluster.preflight import REFUSED, Check
+from harness.procedures.diagnosis.base import Files
+from harness.util.quoting import word
+
+UNREAD_FILE = "unread-file"
+CONSEQUENCE = "the content is unknown, and may be the only copy of acknowledged writes"
+
+
+def check_readable(
+    view: ClusterView, files: Files, node: Node, databases: Iterable[Database] = DATABASES, command: str = ""
+) -> list[Check]:
+    """Return a refusal if the files of ``databases`` on ``node`` could not be read.
+
+    ``command`` is the recovery that accepts the loss once ``--gone`` names the node. It defaults to the recovery that
+    keeps the running cluster.
+    """
+    problems = unread_files(view, files.get(node.name), databases)
+    if not problems:
+        return []
+    if not command:
+        others = (name for db in DATABASES for name, status in view.statuses(db) if status.has_leader)
+        command = f"recover --copy {word(next((name for name in others if name != node.name), 'NODE'))}"
+    todo = "fix this error, then rerun the command; to give up the data in these files instead: "
+    todo += f"ovnswap apply {command} --gone {word(node.name)}"
+    seen = f"failed to read the database files on {node.name}: {'; '.join(map(str, problems))}"
+    return [
+        Check(UNREAD_FILE, REFUSED, seen, CONSEQUENCE, todo, evidence=tuple(map(str, problems)), hosts=(node.address,))
+    ]

@@ -1,0 +1,105 @@
+"""Preflight checks for the plans of Python procedures.
+
+The guarded procedure is planned for the same request, and serves as the reference. Its checks of the cluster apply to
+the user's plan unchanged. The checks that depend on the order of the steps are repeated on the user's steps.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from harness.cluster import CENTRAL, ClusterView
+from harness.cluster.preflight import OK, REFUSED, Check
+from harness.errors import BadInput, OvnswapError, PlanStale
+from harness.procedures.diagnosis import plan_checks
+from harness.procedures.guarded import Options
+from harness.procedures.plan import Plan
+from harness.procedures.planning.validation import label_of_others, lost_majority
+from harness.procedures.python_procedure import ProcedureError, PythonProcedure
+from harness.procedures.steps import AwaitInOrder, Kick, Remove, SetEnv
+
+DECLINED = "PROCEDURE"
+"""The ID of the check that blocks a plan because the procedure itself declined the request."""
+
+
+def generate_plan(
+    procedure: PythonProcedure, reference: Plan, view: ClusterView, nodes: tuple[str, ...], options: Options
+) -> Plan:
+    """Return the plan of ``procedure`` with all preflight checks. Raise :class:`ProcedureError` if it is broken."""
+    empty = replace(reference, procedure=str(procedure), steps=(), order="", notes=())
+    try:
+        plan = procedure.call(reference.verb, view, nodes, options)
+    except ProcedureError:
+        if not reference.refusals:
+            raise
+        return empty  # A procedure does not have to handle a cluster that the preflight checks reject.
+    except OvnswapError as error:
+        declined = Check(DECLINED, REFUSED, f"{procedure}: {error.seen}", error.why, error.todo or "fix the procedure")
+        return replace(empty, checks=(*reference.checks, declined))
+    with procedure.validating():
+        if (plan.verb, plan.old, plan.new) != (reference.verb, reference.old, reference.new):
+            raise BadInput(f"it describes {_describe(plan)}, but the request is {_describe(reference)}")
+        if not options.accept_stall and any(getattr(step, "accept_stall", False) for step in plan.steps):
+            raise BadInput("a step sets accept_stall, but --accept-stall was not given")
+        checked = add_preflight_checks(plan, reference, view)
+        if not checked.steps and not checked.refusals:
+            raise BadInput("it has no steps")
+        return checked
+
+
+def add_preflight_checks(plan: Plan, reference: Plan, view: ClusterView) -> Plan:
+    """Return ``plan`` with the checks of ``reference``, the checks of its own steps, and the checks it already has."""
+    lists = _node_ips_updates(plan)
+    kicks = [index for index, step in enumerate(plan.steps) if isinstance(step, Kick | Remove)]
+    kicks_first = bool(kicks) and (not lists or kicks[0] < min(lists))
+    of_steps = [*label_of_others(view, plan)]
+    for addresses in lists.values():
+        of_steps += plan_checks.first_address(view, addresses) if addresses != view.node_ips else []
+    of_steps += plan_checks.version(view, kicks_first)
+    if not reference.refusals:
+        of_steps += lost_majority(plan.forecast(view))
+    checks: dict[tuple[str, str, str], Check] = {}
+    for check in (*reference.checks, *(check for check in of_steps if check.verdict != OK), *plan.checks):
+        checks.setdefault((check.id, check.verdict, check.seen), check)
+    blocking = {check.id for check in checks.values() if check.verdict == REFUSED}
+    return replace(plan, checks=tuple(one for one in checks.values() if one.verdict != OK or one.id not in blocking))
+
+
+def recheck_stored_plan(plan: Plan, reference: Plan, view: ClusterView) -> Plan:
+    """Return a stored plan with up-to-date preflight checks, without calling its procedure.
+
+    A plan that was blocked when it was saved stays blocked, because the procedure's own checks cannot be repeated.
+    """
+    return add_preflight_checks(replace(plan, checks=plan.refusals), reference, view)
+
+
+def check_not_stale(plan: Plan, reference: Plan, view: ClusterView) -> None:
+    """Raise :class:`PlanStale` if a stored plan assumes other members than the cluster has now."""
+    if plan.refusals or reference.refusals:
+        return  # The refusal is the more useful error.
+    todo = f"generate the plan again with {plan.procedure}"
+    planned, expected = _final_node_ips(plan, view), _final_node_ips(reference, view)
+    if planned != expected:
+        seen = f"the plan leaves NODE_IPS as {','.join(planned)}, but this cluster needs {','.join(expected)}"
+        raise PlanStale(seen, why="the members changed after the plan was saved, or the plan is wrong", todo=todo)
+    for step in plan.steps[:1]:
+        if isinstance(step, AwaitInOrder) and (problem := step.pending(view)):
+            raise PlanStale(problem, why="the plan was saved while the cluster was in another state", todo=todo)
+
+
+def _node_ips_updates(plan: Plan) -> dict[int, tuple[str, ...]]:
+    """Return each value that the plan assigns to NODE_IPS, by step index."""
+    return {
+        index: step.addresses
+        for index, step in enumerate(plan.steps)
+        if isinstance(step, SetEnv) and (step.workload, step.variable) == (CENTRAL, "NODE_IPS")
+    }
+
+
+def _final_node_ips(plan: Plan, view: ClusterView) -> list[str]:
+    return sorted([view.node_ips, *_node_ips_updates(plan).values()][-1])
+
+
+def _describe(plan: Plan) -> str:
+    nodes = (f"{target.node} ({target.address})" for target in (plan.old, plan.new) if target is not None)
+    return f"{plan.verb} {' with '.join(nodes)}"

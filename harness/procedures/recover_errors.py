@@ -1,0 +1,142 @@
+"""Why a recovery finds no copy of a database, and what to type next."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+
+from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Fact, Node
+from harness.cluster.database_copy import LAST_COPY, Look, places
+from harness.errors import BadInput
+from harness.procedures.planning import lookup
+from harness.procedures.steps import Label, Scale, SetEnv
+from harness.procedures.steps import command_lines as lines
+from harness.util.quoting import clean, only_on, word
+
+LOOKS = "looks, and asks before it changes anything"
+"""Follows a command of ``apply``, where files can only be read by a pod that is made for it."""
+
+
+def no_copy(
+    view: ClusterView, missing: Sequence[Database], gone: tuple[str, ...], look: Look, typed: str = "recover"
+) -> BadInput:
+    """``missing`` are the databases without a copy, ``gone`` are the nodes or addresses that the operator calls lost
+    for good, ``typed`` is the verb with its options."""
+    which = _and(missing)
+    left = f"no copy of {which} is left on any node that can be reached"
+    if kept := _put_back(view, look):
+        return BadInput(left, todo=kept)
+    here = [node for node in places(view) if node.ready]
+    unseen = [node for node in here if not _is_known(look, node, missing)]
+    if waiting := [node.name for node in unseen if not {node.name, node.address}.intersection(gone)]:
+        return not_seen(view, missing, waiting, typed)
+    if unseen:
+        named = " ".join(f"--gone {name}" for name in gone if name in {n for o in unseen for n in (o.name, o.address)})
+        seen = f"{named}: {_and(node.name for node in unseen)} can be reached, and nobody else has a copy of {which}"
+        return BadInput(seen, why="--gone is for disks that are lost for good", todo=f"the same without {named}")
+    # The members that can't be reached and that nobody calls lost: nodes, or addresses that no node has.
+    at = {host: view.node_at(host) for host in (*lookup.node_ips(view), *(one.address for one in places(view)))}
+    down = {host: node.name if node is not None else host for host, node in at.items() if not (node and node.ready)}
+    if away := [name for host, name in down.items() if not {host, name}.intersection(gone)]:
+        lost = " ".join(f"--gone {name}" for name in away)
+        todo = f"start {_and(away)}, and look again; where a disk is lost for good: ovnswap apply {typed} {lost}"
+        return BadInput(left, why=f"{_and(away)} may have one", todo=todo)
+    placed = [node for node in here if node in view.labelled()]
+    backup = f"{_anew(view, missing, placed)}; then put a backup back: ovnswap plan restore FILE"
+    for database in missing:
+        if newest := next((copy for copy in view.backups if copy.database is database), None):
+            backup += f"; the newest of {database} is {clean(newest.name)}, of {newest.written}"
+    unread = [(node, database) for node in here for database in missing if _is_unread(view, node, database, look)]
+    if not unread:
+        former = "a node that was a member once may still have files, and --copy NODE looks there"
+        return BadInput(left, why=former, todo=f"begin with empty databases: {backup}")
+    asked = (in_container(view, node.name, f"ovsdb-tool db-cid /etc/ovn/{db.file}") for node, db in unread)
+    return BadInput(
+        f"no copy of {which} could be read from {_and(f'{db.file} on {node.name}' for node, db in unread)}",
+        why="the files are there: they are damaged, or their servers have never joined",
+        todo=f"see what is wrong with them: {'; '.join(asked)}; if nothing mends them, begin without: {backup}",
+    )
+
+
+def in_container(view: ClusterView, node: str, command: str) -> str:
+    """``command`` where ovn-central's tools and files are on ``node``, whether it has a pod or not."""
+    pod = view.central_pod(node)
+    if pod is not None:
+        return lines.in_pod(view, pod.name, command)
+    return f"on {clean(node)}, in a container of the {CENTRAL} image that has the directory: {command}"
+
+
+def _and(words: Iterable[object]) -> str:
+    return " and ".join(map(str, words))
+
+
+def _names(look: Look, node: Node) -> tuple[str, ...] | None:
+    """What is in the node's directory; None if nobody could look."""
+    files = look(node.name)
+    return files.names if files is not None else None
+
+
+def _is_known(look: Look, node: Node, databases: Sequence[Database]) -> bool:
+    files = look(node.name)
+    return files is not None and all(files.is_known(database) for database in databases)
+
+
+def not_seen(view: ClusterView, missing: Sequence[Database], nodes: Sequence[str], typed: str) -> BadInput:
+    """The question what the copies are on nodes where nobody has looked, and whose servers have not answered."""
+    pods = [pod for name in nodes if (pod := view.central_pod(name)) and pod.phase == "Running" and not pod.reason]
+    looks = f"ovnswap apply {typed} {LOOKS}"
+    if not (pods and missing and view.unknown):  # only a text can be added to
+        return BadInput(
+            f"nobody has looked at the databases' files on {_and(nodes)}",
+            why="where ovn-central does not run, a look takes a pod there, and a plan makes none",
+            todo=looks,
+        )
+    asked = [
+        f"until {lines.status(view, pod.name, database)}; do sleep 2; done" for database in missing for pod in pods
+    ]
+    was_asked = all(view.report(database, str(pod.node)) is not None for database in missing for pod in pods)
+    first = f"{looks}; or, without that access, " * was_asked
+    return BadInput(
+        f"no status of {_and(missing)} from {' or '.join(str(pod.node) for pod in pods)}",
+        why="it tells what the copy there has; without a majority the servers end and start again",
+        todo=f"{first}add what this prints, once they answer: {'; '.join(asked)}",
+    )
+
+
+def _is_unread(view: ClusterView, node: Node, database: Database, look: Look) -> bool:
+    """True if the database's file is there, could not be read, and no server on the node answers for it."""
+    files = look(node.name)
+    if files is None or database.file not in (files.names or ()) or node.name in dict(view.statuses(database)):
+        return False
+    return all(copy.name != database.file for copy in files.copies)
+
+
+def _directory(view: ClusterView) -> str:
+    return word(view.directory) if view.knows(Fact.DIRECTORY) else lines.placeholder("DIRECTORY")
+
+
+def _put_back(view: ClusterView, look: Look) -> str:
+    """How to take the copies that an earlier recovery or Kube-OVN's start script has left; "" if there is none."""
+    here, typed = _directory(view), []
+    for node in places(view):
+        names = sorted(_names(look, node) or ())
+        for database in DATABASES:
+            kinds = f"{database.file}{LAST_COPY}", f"{database.file}.backup-"
+            kept = [name for name in names if name.startswith(kinds)]
+            if kept and view.leader(database) is None:
+                copied = f"{lines.set_aside(here, database)} && cp {here}/{word(kept[-1])} {here}/{database.file}"
+                typed.append(f"on {clean(node.name)}: {only_on(node.address, copied)}")
+    stop = Scale(CENTRAL, 0).commands(view)
+    return f"one was set aside: {'; '.join([*stop, *typed])}; then the same again" if typed else ""
+
+
+def _anew(view: ClusterView, missing: Sequence[Database], here: Sequence[Node]) -> str:
+    """What lets Kube-OVN found empty databases, which take a backup: it does so on the first node of NODE_IPS, if that
+    has no file. The old files get other names."""
+    if not here:
+        label = Label(lines.placeholder("NODE"), *view.label).commands(view)[0]
+        return f"{label} for each node that is to run {CENTRAL}, and the same again"
+    aside = lines.set_aside(_directory(view), *missing)
+    hosts = tuple(node.address for node in here)
+    typed = [*Scale(CENTRAL, 0).commands(view), *(f"on {clean(n.name)}: {only_on(n.address, aside)}" for n in here)]
+    typed += SetEnv("Deployment", CENTRAL, "NODE_IPS", hosts).commands(view)
+    return "; ".join([*typed, *Scale(CENTRAL, len(hosts)).commands(view)])

@@ -1,0 +1,68 @@
+"""Steps: one class for each operator action."""
+
+from harness.cluster import CENTRAL
+from harness.procedures.steps.base import CONTROLLER, Phase, Problem, Step, from_dict
+from harness.procedures.steps.clients import AwaitClients, MoveMonitor, RestartOutdated, ScaleMonitor
+from harness.procedures.steps.documented import (
+    CheckDirectory,
+    CheckStatus,
+    ConfirmJoined,
+    ConfirmKicked,
+    DeletePods,
+    Kick,
+    Label,
+    ListPods,
+    RemoveDirectory,
+    RolloutStatus,
+    Scale,
+    SetEnv,
+    ShowStatus,
+    Unlabel,
+)
+from harness.procedures.steps.leadership import KeepTogether
+from harness.procedures.steps.manual import (
+    ConvertFile,
+    Cordon,
+    DeleteNode,
+    DeletePod,
+    Drain,
+    Leave,
+    RemoveFile,
+    RestartRollout,
+    Sleep,
+    UpgradeChart,
+    UseConverted,
+)
+from harness.procedures.steps.nodes import AwaitPodOn, ClearFiles, ConfirmAddresses, ConfirmEnd
+from harness.procedures.steps.raft import AwaitInOrder, AwaitNotReady, Backup, Remove
+from harness.procedures.steps.recover import (
+    CompareBackup,
+    FoundCluster,
+    ResetAgents,
+    RestartWriter,
+    RestoreBackup,
+    SetOldAside,
+    StopCentral,
+)
+from harness.procedures.steps.repair import AwaitReturn, AwaitVoter, RemoveStale, RestartPod, SetAside
+from harness.procedures.steps.retire import DrainNode, ForgetNode, RemoveChassis, StopMachine
+from harness.procedures.steps.rollout import (
+    KeepPodForLast,
+    MakeRoom,
+    PauseRollout,
+    ResumeRollout,
+    RollNextPod,
+    ScaleIn,
+    SetMinReadySeconds,
+)
+
+__all__ = ["CENTRAL", "CONTROLLER", "AwaitClients", "AwaitInOrder", "AwaitNotReady", "AwaitPodOn", "AwaitReturn"]
+__all__ += ["AwaitVoter", "Backup", "CheckDirectory", "CheckStatus", "ClearFiles", "CompareBackup", "ConfirmAddresses"]
+__all__ += ["ConfirmEnd", "ConfirmJoined", "ConfirmKicked", "ConvertFile", "Cordon", "DeleteNode", "DeletePod"]
+__all__ += ["DeletePods", "Drain", "DrainNode", "ForgetNode", "FoundCluster", "KeepPodForLast", "KeepTogether", "Kick"]
+__all__ += ["Label", "Leave", "ListPods", "MakeRoom", "MoveMonitor", "PauseRollout", "Phase", "Problem", "Remove"]
+__all__ += ["RemoveChassis", "RemoveDirectory", "RemoveFile", "RemoveStale", "ResetAgents", "RestartOutdated"]
+__all__ += ["RestartPod", "RestartRollout", "RestartWriter", "RestoreBackup", "ResumeRollout", "RollNextPod"]
+__all__ += ["RolloutStatus", "Scale", "ScaleIn", "ScaleMonitor", "SetAside", "SetEnv", "SetMinReadySeconds"]
+__all__ += ["SetOldAside", "ShowStatus", "Sleep", "Step", "StopCentral", "StopMachine", "Unlabel", "UpgradeChart"]
+__all__ += ["UseConverted", "from_dict"]

@@ -1,0 +1,253 @@
+"""Guarded steps about the workloads that connect to ovn-central: their pods get the new addresses by a restart.
+
+One of them, kube-ovn-monitor, runs on a member's node and has its database files. After six looks, 30 s apart, at a
+damaged database it runs ``restore-ovn-nb-db.sh``, which puts a copy of nb without raft in the place of nb's file
+(Kube-OVN: pkg/ovnmonitor/exporter.go, ``exportOvnDBStatusGauge``). Taking a node's label away does not move it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from typing import ClassVar
+
+from harness.cluster import DATABASES, ClusterView, Fact, Pod, Workload, health, rollout_order
+from harness.errors import StepFailed
+from harness.executor import Executor
+from harness.procedures.steps import command_lines as lines
+from harness.procedures.steps.base import MONITOR, Goal, Step, later
+from harness.util.quoting import word
+
+SECONDS = 30.0
+"""Seconds for the restart of one lot of agents: removal, start and first probe."""
+
+
+@dataclass(frozen=True)
+class RestartOutdated(Goal):
+    """Restart the pods of a DaemonSet that still have the old addresses, ``at_once`` nodes at a time.
+
+    Does for OnDelete what a rolling update does by itself, and goes on past a node that is down, where a rolling update
+    stops. A rolling update that is under way is only watched: ``ovs-ovn`` has one since
+    Kube-OVN v1.12.1, and deleting its pods too would restart every node twice.
+    """
+
+    workload: str
+    at_once: int = later(1)
+    deadline: ClassVar[float] = 900.0
+    done = "every pod of {0.workload} on a live node has the new addresses and is Ready"
+    call = "restart_agents {0.workload} {0.at_once}"
+    reads = ()
+    writes = ("pods {0.workload}",)
+    changed = "CLIENTS-UNAWAITED"
+
+    @property
+    def title(self) -> str:
+        return f"restart {self.workload} {f'{self.at_once} at a time' if self.at_once > 1 else 'one by one'}"
+
+    def commands(self, view: ClusterView) -> tuple[str, ...]:
+        """A rolling update goes on by itself while all nodes are up. Else the pods are deleted node by node: no rollout
+        ends while a node is down, and with ``maxUnavailable: 1`` it does not even begin (Kubernetes,
+        pkg/controller/daemon/update.go)."""
+        workload, where = view.workload(self.workload), f"-n {word(view.namespace)}"
+        status = f"kubectl rollout status {word(f'daemonset/{self.workload}')} {where}"
+        seconds = self.seconds(view, workload) if workload is not None else 0.0
+        spoken = f"{seconds / 3600:.0f} hours" if seconds > 2 * 3600 else f"{seconds / 60:.0f} minutes"
+        takes = f"  # about {spoken} for {workload.current} nodes" if workload and seconds >= 10 * SECONDS else ""
+        rolls = view.knows(Fact.CLIENTS) and (workload is None or workload.strategy == "RollingUpdate")
+        if rolls and not _has_node_down(view) and not may_be_down(view):
+            return (f"{status}{takes}",)
+        of_it = f"kubectl get daemonset {word(self.workload)} {where} -o 'jsonpath={{.spec"
+        addresses = '.spec.containers[*].env[?(@.name=="OVN_DB_IPS")].value}\''
+        here = f'{where} -l "app=$app" --field-selector "spec.nodeName=$node"'
+        old = f"""if [ "$(kubectl get pod {here} -o 'jsonpath={{.items[*]{addresses})" != "$new" ]"""
+        restart = f"kubectl delete pod {here}; until kubectl wait pod {here} --for=condition=Ready --timeout=60s"
+        live = 'kubectl get node "$node" --no-headers | grep -v NotReady'
+        each = f"{old} && {live}; then {restart}; do sleep 3; done; fi"
+        nodes = "$nodes" if workload is not None and not workload.current else "${nodes:?has no pod}"
+        if self.at_once > 1:
+            each = f"{{ {each}; }} & n=$((n + 1)); [ $((n % {self.at_once})) != 0 ] || wait"
+        return (
+            *((f"{status} --timeout=300s || true",) if rolls or not view.knows(Fact.CLIENTS) else ()),
+            f"app=$({of_it}.template.metadata.labels.app}}')",
+            f"new=$({of_it}.template{addresses})",
+            f"""nodes=$(kubectl get pod {where} -l "app=$app" -o 'jsonpath={{.items[*].spec.nodeName}}')""",
+            f"for node in {nodes}; do {each}; done{'; wait' * (self.at_once > 1)}{takes}",
+        )
+
+    def seconds(self, view: ClusterView, workload: Workload) -> float:
+        at_once = self.at_once
+        if view.knows(Fact.CLIENTS) and workload.strategy == "RollingUpdate" and not _has_node_down(view):
+            at_once = max(workload.max_surge, workload.max_unavailable, 1)
+        return SECONDS * -(-workload.current // at_once)
+
+    def pending(self, view: ClusterView) -> str | None:
+        if (workload := view.workload(self.workload)) is None:
+            return None
+        if left := _outdated(view, self.workload):
+            return f"pod {left[0].name} has the old addresses"
+        if not (pods := view.pods_of(workload.app)) and workload.replicas:  # of a file that lacks them nothing follows
+            return f"no pod of {self.workload} is listed"
+        return next((f"pod {pod.name} is not Ready" for pod in pods if on_live_node(view, pod) and not pod.ready), None)
+
+    def act(self, executor: Executor, view: ClusterView) -> None:
+        if (workload := view.workload(self.workload)) is None:
+            return
+        if workload.strategy == "RollingUpdate":
+            self._watch(executor)
+        restarted: list[str | None] = []
+        while left := _outdated(executor.view(), self.workload)[: self.at_once]:
+            if again := next((pod for pod in left if restarted.count(pod.node) > 1), None):
+                raise StepFailed(
+                    f"pod {again.name} came back with the old addresses",
+                    why="restarting it again would only cut the node off again",
+                    todo=f"see who sets OVN_DB_IPS: kubectl set env --list -n {word(view.namespace)} "
+                    f"{word(workload.ref)} {word(f'pod/{again.name}')}",
+                )
+            restarted += [pod.node for pod in left]
+            for pod in left:
+                executor.delete_pod(pod.name)
+            what = f"{self.workload} on {', '.join(str(pod.node) for pod in left)} to be Ready again"
+            executor.wait(lambda: self._is_back(executor, left, workload.app), self.deadline, what)
+
+    def _watch(self, executor: Executor) -> None:
+        """Wait as long as the rollout makes progress, and no node is down: a thousand nodes take hours, and the
+        deadline is for one."""
+
+        def progress() -> tuple[int, int]:
+            """Old pods that it can still replace, and new ones by the status: in a big cluster only that tells."""
+            workload = (view := executor.view()).workload(self.workload)
+            old = 0 if _has_node_down(view) else len(_outdated(view, self.workload))
+            return old, workload.updated if workload else 0
+
+        while (before := progress())[0]:
+            what = f"the rollout of {self.workload} to go on"
+            executor.wait(lambda: (now := progress())[0] < before[0] or now[1] > before[1], self.deadline, what)
+
+    def _is_back(self, executor: Executor, pods: Sequence[Pod], app: str) -> bool:
+        """Whether each of these pods on a live node has a successor that is Ready."""
+        view = executor.view()
+        live = {pod.node for pod in pods if (node := view.node(pod.node or "")) is not None and node.ready}
+        here, gone = [pod for pod in view.pods_of(app) if pod.node in live], {pod.name for pod in pods}
+        return gone.isdisjoint(pod.name for pod in here) and {pod.node for pod in here if pod.ready} == live
+
+
+@dataclass(frozen=True)
+class AwaitClients(Step):
+    """Wait until every pod of a Deployment on a live node has the new addresses and is Ready.
+
+    ``rollout status`` would wait for the pod of a dead node too, for ever.
+    """
+
+    workload: str
+    deadline: ClassVar[float] = 600.0
+    read_only: ClassVar[bool] = True
+    heading = "await {0.workload} on live nodes"
+    done = "every pod of {0.workload} on a live node has the new addresses and is Ready"
+    call = "wait_clients {0.workload}"
+    reads = ("pods {0.workload}",)
+    changed = "CLIENTS-UNAWAITED"
+
+    def commands(self, view: ClusterView) -> tuple[str, ...]:
+        status = lines.rollout(view, "status", self.workload)
+        if may_be_down(view) or _has_node_down(view):
+            return (f"{status} --timeout=300s || true  # only pods of live nodes matter",)
+        return (status,)
+
+    def pending(self, view: ClusterView) -> str | None:
+        if (workload := view.workload(self.workload)) is None:
+            return None
+        if left := _outdated(view, self.workload):
+            return f"pod {left[0].name} has the old addresses"
+        here = [pod for pod in view.pods_of(workload.app) if pod.active and on_live_node(view, pod)]
+        if not here:
+            return f"{self.workload} has no pod"
+        return next((f"pod {pod.name} is not Ready" for pod in here if not pod.ready), None)
+
+
+def _has_node_down(view: ClusterView) -> bool:
+    return any(not node.ready for node in view.nodes)
+
+
+def _outdated(view: ClusterView, name: str) -> list[Pod]:
+    """That workload's pods on live nodes that were made with the old addresses."""
+    workload = view.workload(name)
+    return [pod for pod in rollout_order.outdated(view, workload) if on_live_node(view, pod)] if workload else []
+
+
+def may_be_down(view: ClusterView) -> bool:
+    """Whether a member does not answer: its node may be down, which Kubernetes says after 40 seconds only."""
+    return any(set(health.member_hosts(view, db)) - health.running_hosts(view, db) for db in DATABASES)
+
+
+def on_live_node(view: ClusterView, pod: Pod) -> bool:
+    """Whether the pod is bound to a node that Kubernetes hears from.
+
+    A listing of nodes may have only some of them (``-l kube-ovn/role=master``). For the others the pod tells: it is not
+    Ready once its node is silent.
+    """
+    node = view.node(pod.node or "")
+    return node.ready if node is not None else pod.node is not None and pod.ready
+
+
+def may_run(view: ClusterView) -> bool:
+    """Whether there is a kube-ovn-monitor, or nobody has told."""
+    return view.workload(MONITOR) is not None or not view.knows(Fact.CLIENTS)
+
+
+def moved(view: ClusterView, node: str) -> tuple[Step, ...]:
+    """The step that takes it off ``node``, which ovn-central leaves; none if it is known not to be there."""
+    there = any(pod.node == node for pod in view.pods_of(MONITOR))
+    return (MoveMonitor(node),) if there or not view.knows(Fact.CLIENTS) else ()
+
+
+@dataclass(frozen=True)
+class ScaleMonitor(Step):
+    """Stop kube-ovn-monitor (0 replicas), or start it again. Where there is none, nothing is done."""
+
+    replicas: int
+    done = "it has {0.replicas} replicas, or there is none"
+
+    @property
+    def title(self) -> str:
+        return f"start {MONITOR} again" if self.replicas else f"stop {MONITOR}"
+
+    def commands(self, view: ClusterView) -> tuple[str, ...]:
+        where = f"-n {word(view.namespace)}"
+        if view.workload(MONITOR) is not None:
+            return (f"kubectl scale deployment {where} {MONITOR} --replicas={self.replicas}",)
+        there = f"kubectl get deployment {where} {MONITOR} --ignore-not-found -o name"
+        return (f"{there} | xargs -r kubectl scale {where} --replicas={self.replicas}",)
+
+    def undo(self, view: ClusterView) -> str:
+        now = view.workload(MONITOR)
+        return ScaleMonitor(now.replicas if now is not None else 1).commands(view)[0]
+
+    def satisfied(self, view: ClusterView) -> bool:
+        now = view.workload(MONITOR)
+        return now is None or now.replicas == self.replicas
+
+    def act(self, executor: Executor, view: ClusterView) -> None:
+        executor.scale(MONITOR, self.replicas)
+
+
+@dataclass(frozen=True)
+class MoveMonitor(Step):
+    """Delete the pod of kube-ovn-monitor on a node that ovn-central has left: it has no database to watch there, and
+    its Deployment makes another on a member's node."""
+
+    node: str
+    heading = "move kube-ovn-monitor off {0.node}"
+    line = "kubectl delete pod -n {1.namespace} -l app=kube-ovn-monitor --field-selector spec.nodeName={0.node}"
+    line += " --wait=false"
+    ends_itself = True
+    done = "no pod of kube-ovn-monitor is on {0.node}"
+
+    def _there(self, view: ClusterView) -> list[str]:
+        return [pod.name for pod in view.pods_of(MONITOR) if pod.node == self.node and pod.active]
+
+    def satisfied(self, view: ClusterView) -> bool:
+        return not self._there(view)
+
+    def act(self, executor: Executor, view: ClusterView) -> None:
+        for name in self._there(view):
+            executor.delete_pod(name)

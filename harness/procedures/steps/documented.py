@@ -1,0 +1,428 @@
+"""The steps of the documentation's page, each as the page types it.
+
+They do what the command does and no more: no check before, no wait after, except where the page itself looks or waits
+(a status after a kick, ``rollout status``).
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, replace
+from typing import ClassVar
+
+from harness.cluster import CENTRAL, ClusterView, Database, Fact, Pod, rollout_order
+from harness.cluster.addresses import join_list
+from harness.cluster.forecast import Forecast, Impact
+from harness.errors import StepFailed
+from harness.executor import Executor, Reply, WaitTimeout
+from harness.procedures.steps import kubectl_ko
+from harness.procedures.steps.base import Phase, Problem, Removal, Step, Touched
+from harness.procedures.steps.command_lines import by_plugin, placeholder
+from harness.procedures.steps.projection import labelled, placed, with_central, with_workload
+from harness.util.quoting import setting, word
+
+
+@dataclass(frozen=True)
+class ListPods(Step):
+    """The page's first look: which ovn-central pod is on which node, and the node's address."""
+
+    read_only: ClassVar[bool] = True
+    heading = "list the pods"
+    line = "kubectl -n {1.namespace} get pod -o wide | grep central"
+    done = "you know the node's address"
+    reads = ("pods ovn-central",)
+
+
+@dataclass(frozen=True)
+class _Status(Step):
+    """A step that types ``kubectl ko nb|sb status``."""
+
+    database: Database
+    read_only: ClassVar[bool] = True
+
+    def commands(self, view: ClusterView) -> tuple[str, ...]:
+        return (by_plugin(view, self.database, "status"),)
+
+
+@dataclass(frozen=True)
+class ShowStatus(_Status):
+    """``kubectl ko nb|sb status``: read, to find the id of the node at ``address``."""
+
+    heading = "show {0.database} status"
+    done = "you know the id in {0.database} of the server at the node's address"
+    reads = ("raft {0.database}",)
+
+    def act(self, executor: Executor, view: ClusterView) -> Reply | None:
+        return kubectl_ko.status(executor, self.database)
+
+
+@dataclass(frozen=True)
+class Kick(Removal):
+    """``kubectl ko nb|sb kick ID``, with the id that the status shows for the node's address.
+
+    ``kubectl ko`` runs it in the pod labelled as that database's leader, and waits for nothing. It
+    finds no leader while that pod is not Ready, as when the kicked node still leads the other database: the reader
+    types it again.
+    """
+
+    database: Database
+    address: str
+    safe_point: ClassVar[bool] = False
+    heading = "kick {0.address} from {0.database}"
+    undone = "a removed server can't come back with its id: wipe its directory and let it join as a new server"
+    done = "the answer is `started removal` or `sent removal request to leader`; neither means that it is done"
+
+    def server(self, view: ClusterView) -> str | None:
+        """What a reader types: the four-digit id that the status shows for the node's address, or that address where
+        two servers show the same digits (OVSDB knows none of the two by them)."""
+        pair = view.leader(self.database)
+        status = kubectl_ko.labelled_status(view, self.database) or (pair[1] if pair is not None else None)
+        entries = status.entry_at(self.address) if status is not None else ()
+        if status is None or not entries:
+            return None
+        alike = [entry for entry in status.servers if entry.sid4 == entries[0].sid4]
+        return entries[0].sid4 if len(alike) == 1 else entries[0].address
+
+    def commands(self, view: ClusterView) -> tuple[str, ...]:
+        server = word(self.server(view) or placeholder("ID"))
+        return (by_plugin(view, self.database, f"kick {server}"),)
+
+    def act(self, executor: Executor, view: ClusterView) -> Reply | None:
+        last = Reply(1, "")
+
+        def typed() -> Reply | None:
+            nonlocal last
+            if (server := self.server(executor.view())) is None:
+                last = Reply(1, f"no server at {self.address} in the {self.database} status")
+            else:
+                reply = kubectl_ko.kick(executor, self.database, server)
+                last = reply if reply.ok else Reply(reply.code, f"{reply.text} (kick {server})")
+            return last if last.ok else None
+
+        try:
+            return executor.wait(typed, self.deadline, self.title)
+        except WaitTimeout:
+            todo = by_plugin(executor.view(), self.database, "status")
+            raise StepFailed(f"{self.title}: {last.text}", todo=todo) from None
+
+
+@dataclass(frozen=True)
+class ConfirmKicked(_Status):
+    """``kubectl ko nb|sb status`` once more: the page's reader looks until the server is gone from the list."""
+
+    address: str
+    safe_point: ClassVar[bool] = False
+    heading = "confirm the {0.database} kick"
+    done = "{0.address} is not in the list any more"
+    phase = Phase.KICK
+
+    def pending(self, view: ClusterView) -> str | None:
+        if (pod := kubectl_ko.labelled_pod(view, self.database)) is None or pod.node is None:
+            return f"no pod is labelled as {self.database} leader"
+        if (report := view.report(self.database, pod.node)) is None or report.status is None:
+            return f"{self.database} status: {report.error if report else 'no answer'}"
+        listed = report.status.entry_at(self.address)
+        return f"{self.address} is still in the {self.database} status" if listed else None
+
+
+@dataclass(frozen=True)
+class ConfirmJoined(_Status):
+    """A script's ``until kubectl ko nb|sb status | grep -q ADDRESS``: the newcomer is in the list, caught up or not."""
+
+    address: str
+    heading = "wait for {0.address} in {0.database}"
+    done = "{0.address} is in the list"
+
+    def pending(self, view: ClusterView) -> str | None:
+        if (status := kubectl_ko.labelled_status(view, self.database)) is None:
+            return f"{self.database} status: no answer"
+        return None if status.entry_at(self.address) else f"{self.address} is not in the {self.database} status"
+
+
+@dataclass(frozen=True)
+class CheckStatus(_Status):
+    """The page's look at a database before a node goes in: the leader's status, with a leader in it."""
+
+    heading = "check {0.database} status"
+    done = "{0.database} has a leader, and every server answers"
+    reads = ("raft {0.database}",)
+
+    def pending(self, view: ClusterView) -> str | None:
+        return f"{self.database} has no leader" if view.leader(self.database) is None else None
+
+
+@dataclass(frozen=True)
+class Label(Step):
+    """``kubectl label node``: set the ovn-central label."""
+
+    node: str
+    key: str
+    value: str
+    heading = "label {0.node}"
+    done = "{0.node} has {0.key}={0.value}"
+    reads = ("files {0.node}", "paused")
+    writes = ("label {0.node}",)
+    changed = "NEWCOMER-LATE"
+
+    def commands(self, view: ClusterView) -> tuple[str, ...]:
+        return (f"kubectl label node {word(self.node)} {word(f'{self.key}={self.value}')}",)
+
+    def undo(self, view: ClusterView) -> str:
+        return Unlabel(self.node, self.key).commands(view)[0]
+
+    def satisfied(self, view: ClusterView) -> bool:
+        node = view.node(self.node)
+        return node is not None and node.labels.get(self.key) == self.value
+
+    def act(self, executor: Executor, view: ClusterView) -> None:
+        executor.label_node(self.node, self.key, self.value)
+
+    def done_when(self, view: ClusterView) -> str:
+        return super().done_when(view) if view.knows(Fact.LABEL) else f"{self.node} has the label that places {CENTRAL}"
+
+    def called(self, now: ClusterView, *, first: bool) -> str:
+        nodes = dict.fromkeys((*(word(node.name) for node in now.labelled()), word(self.node)))
+        return f"set_label {word(self.node)} {' '.join(nodes)}"
+
+    def after(self, view: ClusterView) -> ClusterView:
+        return placed(labelled(view, self.node, self.key, self.value))
+
+
+@dataclass(frozen=True)
+class Unlabel(Step):
+    """``kubectl label node NODE KEY-``: evicts nothing."""
+
+    node: str
+    key: str
+    heading = "unlabel {0.node}"
+    line = "kubectl label node {0.node} {0.key}-"
+    done = "{0.node} has no {0.key}"
+    reads = ("paused",)
+    writes = ("label {0.node}",)
+    changed = "LEAVER-EARLY"
+
+    def undo(self, view: ClusterView) -> str:
+        return Label(self.node, self.key, view.label[1]).commands(view)[0]
+
+    def satisfied(self, view: ClusterView) -> bool:
+        node = view.node(self.node)
+        return node is not None and self.key not in node.labels
+
+    def act(self, executor: Executor, view: ClusterView) -> None:
+        executor.label_node(self.node, self.key, None)
+
+    def done_when(self, view: ClusterView) -> str:
+        return super().done_when(view) if view.knows(Fact.LABEL) else f"{self.node} has no label that places {CENTRAL}"
+
+    def called(self, now: ClusterView, *, first: bool) -> str:
+        left = [word(node.name) for node in now.labelled() if node.name != self.node]
+        return " ".join(("take_label", word(self.node), *left))
+
+    def after(self, view: ClusterView) -> ClusterView:
+        return labelled(view, self.node, self.key, None)
+
+
+@dataclass(frozen=True)
+class Scale(Step):
+    """``kubectl scale deployment``. Which pod goes is the ReplicaSet's choice, not ours."""
+
+    workload: str
+    replicas: int
+    heading = "scale {0.workload} to {0.replicas}"
+    done = "{0.workload} has {0.replicas} replicas"
+    reads = ("labels", "raft nb", "raft sb", "paused")
+    writes = ("pods ovn-central",)
+    ends_itself = True
+    changed = "NEWCOMER-LATE"
+
+    def commands(self, view: ClusterView) -> tuple[str, ...]:
+        return (self._scaled(view, str(self.replicas)),)
+
+    def undo(self, view: ClusterView) -> str:
+        current = view.workload(self.workload)
+        return self._scaled(view, str(current.replicas) if current is not None else "<BEFORE>")
+
+    def _scaled(self, view: ClusterView, count: str) -> str:
+        return f"kubectl scale deployment -n {word(view.namespace)} {word(self.workload)} --replicas={count}"
+
+    def satisfied(self, view: ClusterView) -> bool:
+        workload = view.workload(self.workload)
+        return workload is not None and workload.replicas == self.replicas
+
+    def act(self, executor: Executor, view: ClusterView) -> None:
+        executor.scale(self.workload, self.replicas)
+
+    def after(self, view: ClusterView) -> ClusterView:
+        if (central := view.workload(CENTRAL)) is None or self.workload != CENTRAL:
+            return view
+        pods = list(view.pods_of(CENTRAL))
+        active = [pod for pod in pods if pod.active]
+        for _ in range(len(active) - self.replicas):
+            victims = rollout_order.scale_in_victims(with_central(view, pods), central)
+            pods = [pod for pod in pods if pod is not next(iter(victims), None)]
+        for _ in range(self.replicas - len(active)):
+            env = active[0].env if active else central.env
+            pods.append(Pod(placeholder("NEW POD"), CENTRAL, None, None, "Pending", ready=False, env=env))
+        return placed(with_central(with_workload(view, replace(central, replicas=self.replicas)), pods))
+
+
+@dataclass(frozen=True)
+class SetEnv(Step):
+    """``kubectl set env``: starts a rollout, unless the workload is paused or its strategy is OnDelete.
+
+    ``restarts_members``: the rollout that follows takes ovn-central's pods down one after the other.
+    """
+
+    kind: str
+    workload: str
+    variable: str
+    addresses: tuple[str, ...]
+    restarts_members: bool = False
+    heading = "{0.variable} of {0.workload}"
+    done = '{0.variable} of {0.workload} is "{0.value}"'
+    ends_itself = True
+    changed = "WRITERS-LATE"
+
+    @property
+    def value(self) -> str:
+        return join_list(self.addresses)
+
+    def commands(self, view: ClusterView) -> tuple[str, ...]:
+        return (self._set(view, self.value),)
+
+    def undo(self, view: ClusterView) -> str:
+        current = view.workload(self.workload)
+        return self._set(view, current.env.get(self.variable, "") if current is not None else "<BEFORE>")
+
+    def _set(self, view: ClusterView, value: str) -> str:
+        ref = word(f"{self.kind.lower()}/{self.workload}")
+        return f"kubectl set env {ref} -n {word(view.namespace)} {setting(self.variable, value)}"
+
+    def satisfied(self, view: ClusterView) -> bool:
+        workload = view.workload(self.workload)
+        return workload is not None and workload.env.get(self.variable) == self.value
+
+    def blocked(self, view: ClusterView) -> Problem | None:
+        if view.workload(self.workload) is None:
+            return Problem(f"there is no {self.kind.lower()}/{self.workload}", fatal=True)
+        return None
+
+    def act(self, executor: Executor, view: ClusterView) -> None:
+        executor.set_env(self.kind, self.workload, self.variable, self.value)
+
+    def after(self, view: ClusterView) -> ClusterView:
+        if (before := view.workload(self.workload)) is None:
+            return view
+        return with_workload(view, replace(before, env={**before.env, self.variable: self.value}))
+
+    def touches(self) -> Touched:
+        """A change of ovn-central's own list restarts members, unless the rollout is paused."""
+        written = frozenset({f"env {self.workload}", f"pods {self.workload}"})
+        if self.workload != CENTRAL:
+            return frozenset(), written
+        return frozenset({"paused", "brake", "labels"}), written | {"raft nb", "raft sb"}
+
+    def impact(self, forecast: Forecast) -> Impact:
+        if not self.restarts_members:
+            return Impact(forecast, forecast)
+        after = forecast
+        for address in self.addresses:
+            after = after.added(address)
+        return Impact(forecast.worst_restart(), after)
+
+
+@dataclass(frozen=True)
+class RolloutStatus(Step):
+    """``kubectl rollout status``: waits for pods, and says nothing about raft.
+
+    ``restarts_members``: ovn-central's pods go down one after the other while it waits.
+    """
+
+    kind: str
+    workload: str
+    restarts_members: bool = False
+    deadline: ClassVar[float] = 600.0
+    read_only: ClassVar[bool] = True
+    heading = "await rollout of {0.workload}"
+    done = "it says that {0.workload} is rolled out"
+    ends_itself = True
+    reads = ("pods {0.workload}", "paused", "brake")
+    writes = ("rollout over",)
+    changed = "CLIENTS-UNAWAITED"
+
+    def commands(self, view: ClusterView) -> tuple[str, ...]:
+        ref = word(f"{self.kind.lower()}/{self.workload}")
+        return (f"kubectl rollout status {ref} -n {word(view.namespace)}",)
+
+    def act(self, executor: Executor, view: ClusterView) -> Reply | None:
+        def finished() -> str | None:
+            status = executor.rollout_status(self.kind, self.workload)
+            return status.message if status.done else None
+
+        # A Ready pod counts as available only after minReadySeconds, which can be longer than the deadline.
+        workload = view.workload(self.workload)
+        timeout = self.deadline + (workload.min_ready_seconds if workload is not None else 0)
+        return Reply(0, executor.wait(finished, timeout, f"the rollout of {self.workload}"))
+
+    def impact(self, forecast: Forecast) -> Impact:
+        return Impact(forecast.worst_restart() if self.restarts_members else forecast, forecast)
+
+
+@dataclass(frozen=True)
+class DeletePods(Step):
+    """``kubectl delete pod -l app=...``: all of them at once; returns when kubectl would."""
+
+    app: str
+    heading = "delete pods app={0.app}"
+    line = "kubectl delete pod -n {1.namespace} -lapp={0.app}"
+    done = "the pods with app={0.app} are Ready again"
+    reads = ()
+    writes = ("pods {0.workload}",)
+
+    @property
+    def workload(self) -> str:
+        return "ovs-ovn" if self.app == "ovs" else self.app
+
+    def act(self, executor: Executor, view: ClusterView) -> Reply | None:
+        return Reply(0, "\n".join(f'pod "{name}" deleted' for name in executor.delete_pods(self.app)))
+
+
+@dataclass(frozen=True)
+class RemoveDirectory(Step):
+    """``rm -rf`` of the database directory, typed on the node itself."""
+
+    node: str
+    directory: str
+    heading = "remove the files on {0.node}"
+    undone = "none: the files are gone (a removed server's files are of no use to raft)"
+    line = "rm -rf {0.directory}"
+    done = "{0.directory} on {0.node} is gone"
+    on_node = True
+    reads = ("raft nb", "raft sb")
+    writes = ("files {0.node}",)
+
+    def act(self, executor: Executor, view: ClusterView) -> Reply | None:
+        return executor.remove_directory(self.node)
+
+
+@dataclass(frozen=True)
+class CheckDirectory(Step):
+    """The page's look at the newcomer's directory: if a database file lies there, remove the directory.
+
+    It names the two ``*_db.db`` files only, not the saved raft headers beside them.
+    """
+
+    node: str
+    directory: str
+    heading = "check the files on {0.node}"
+    line = "rm -rf {0.directory}"
+    done = "no database file is in {0.directory} on {0.node}"
+    on_node = True
+    only_if = "ovnnb_db.db or ovnsb_db.db is there"
+    reads = ()
+    writes = ("files {0.node}",)
+
+    def act(self, executor: Executor, view: ClusterView) -> Reply | None:
+        names = executor.files(self.node).names or ()
+        if any(database.file in names for database in Database):
+            return executor.remove_directory(self.node)
+        return Reply(0, "no database file there")

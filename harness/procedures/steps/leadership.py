@@ -1,0 +1,129 @@
+"""Moves the leadership away before a member's process ends, which saves its clients an election."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from contextlib import suppress
+from dataclasses import dataclass
+from itertools import cycle
+from typing import ClassVar
+
+from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, health, nb_leader
+from harness.cluster.addresses import host_of
+from harness.cluster.health import majority
+from harness.errors import Inconclusive
+from harness.executor import Executor, WaitTimeout
+from harness.procedures.steps import command_lines as lines
+from harness.procedures.steps.base import Goal, Problem
+
+SETTLE = 120.0
+"""Cluster seconds that a step waits for one pod's fate to show: a removal may take a minute
+(docs/facts.md)."""
+
+
+def needed(view: ClusterView, host: str) -> Problem | None:
+    """Why the server on ``host`` can't be spared for a moment; None if it can, or is no member."""
+    for database in DATABASES:
+        hosts = health.member_hosts(view, database)
+        alive, needed = len((health.live_hosts(view, database) - {host}).intersection(hosts)), majority(len(hosts))
+        if host in hosts and alive < needed:
+            seen = f"{database}: without {host} {alive} of {len(hosts)} servers live, {needed} are needed"
+            todo = "add a member first: ovnswap plan add SPARE"
+            return Problem(seen, why="restarting it stops every write", todo=todo, fatal=True)
+    return None
+
+
+HANDS_OVER_WITHIN = 20.0
+"""Cluster seconds that a hand-over may take. OVSDB chooses the new leader itself, so the wanted one may never get
+it."""
+
+
+def leader_hosts(view: ClusterView) -> dict[Database, str]:
+    """The host of each database's leader; a database without one is left out."""
+    pairs = ((database, view.leader(database)) for database in DATABASES)
+    return {database: host_of(pair[1].address) for database, pair in pairs if pair is not None}
+
+
+def too_far_apart(hosts: Collection[str], apart: tuple[str, ...]) -> bool:
+    """Whether each of the two ``apart`` leads one database. No pod's NODE_IPS lists both, so no northd reaches both
+    leaders, and nothing gets from nb to sb."""
+    return len(apart) == 2 and set(hosts) == set(apart)
+
+
+def request_transfer(executor: Executor, view: ClusterView, database: Database) -> None:
+    """Ask the leader of ``database`` to transfer leadership. A lost response is ignored, because callers poll."""
+    if (pair := view.leader(database)) is not None:
+        with suppress(Inconclusive):
+            executor.move_leadership(database, pair[0])
+
+
+def hand_over(
+    executor: Executor, node: str | None, apart: tuple[str, ...] = (), patience: float = HANDS_OVER_WITHIN
+) -> None:
+    """Transfer leadership away from the server on ``node`` before it stops.
+
+    OVSDB chooses the new leader, so repeat until the result is acceptable: the two hosts in ``apart`` do not lead one
+    database each, and the next pod will find the leader of nb in its NODE_IPS. A timeout is ignored, because a leader
+    that stays only costs one election timeout.
+    """
+    giving_way = cycle(apart)  # in turn: the same server could get it back twice
+
+    def settled() -> bool:
+        view = executor.view()
+        leaders = leader_hosts(view)
+        leaving = {n.address for n in view.nodes if n.name == node}
+        asked = leaving | ({next(giving_way)} if too_far_apart(leaders.values(), apart) else set())
+        for database, host in leaders.items():
+            if host in asked or (database is Database.NB and nb_leader.unlisted_leader(view, stopping=leaving)):
+                request_transfer(executor, view, database)
+        after = leader_hosts(now := executor.view())
+        led = len(after) == len(DATABASES) and nb_leader.unlisted_leader(now, stopping=leaving) is None
+        return led and leaving.isdisjoint(after.values()) and not too_far_apart(after.values(), apart)
+
+    if node is None:
+        return
+    with suppress(WaitTimeout):
+        executor.wait(settled, patience, f"leadership to leave {node}")
+
+
+@dataclass(frozen=True)
+class KeepTogether(Goal):
+    """See to it that the leaver and the newcomer do not lead one database each.
+
+    While one replaces the other, no pod's NODE_IPS lists both, so no northd would reach both leaders, and nothing would
+    get from nb to sb. The newcomer gives its leadership away.
+    """
+
+    leaver: str
+    newcomer: str
+    deadline: ClassVar[float] = 120.0
+    heading = "keep both leaders within one pod's NODE_IPS"
+    done = "{0.leaver} and {0.newcomer} do not lead one database each"
+    only_if = "{0.newcomer} leads one database and {0.leaver} the other"
+    call = "until_so 120 'both leaders' keep_together"
+    reads = ()
+    writes = ("raft nb", "raft sb", "pods kube-ovn-controller")
+    changed = "LEADERS-APART"
+
+    def commands(self, view: ClusterView) -> tuple[str, ...]:
+        pod = next((pod for pod in view.pods_of(CENTRAL) if pod.address == self.newcomer), None)
+        name = pod.name if pod is not None else lines.placeholder("NEW POD")
+        return tuple(lines.hand_over(view, name, database) for database in DATABASES)
+
+    def act(self, executor: Executor, view: ClusterView) -> None:
+        self.tend(executor, view)
+
+    def tend(self, executor: Executor, view: ClusterView) -> None:
+        leaders = leader_hosts(view)
+        if too_far_apart(leaders.values(), (self.leaver, self.newcomer)):
+            request_transfer(
+                executor, view, next(database for database, host in leaders.items() if host == self.newcomer)
+            )
+
+    def pending(self, view: ClusterView) -> str | None:
+        leaders = leader_hosts(view)
+        if missing := [database for database in DATABASES if database not in leaders]:
+            return f"{missing[0]} has no leader"
+        if too_far_apart(leaders.values(), (self.leaver, self.newcomer)):
+            return f"{self.leaver} leads one database and {self.newcomer} the other"
+        return None

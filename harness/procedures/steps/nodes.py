@@ -1,0 +1,210 @@
+"""Guarded steps about a node's files, and looks at what a procedure has made."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import dataclass
+from typing import ClassVar
+
+from harness.cluster import CENTRAL, DATABASES, ClusterView, Fact, NodeFiles, health
+from harness.cluster import gitops as managers
+from harness.cluster.addresses import join_list, split_list
+from harness.cluster.file_problem import FileState
+from harness.cluster.placement import is_reserved
+from harness.errors import StepFailed
+from harness.executor import Executor, Reply, WaitTimeout
+from harness.procedures.steps import command_lines as lines
+from harness.procedures.steps.base import Goal, Phase, Problem, Step
+from harness.procedures.steps.repair import refuse_last_copy
+from harness.util.quoting import clean, word
+
+BOOTS_WITHIN = 120.0
+"""Cluster seconds that a node which does not answer gets; after that its files are left alone."""
+
+SHOWS = 10.0
+"""Cluster seconds after which the effect of somebody's command can be seen."""
+
+
+def is_up(view: ClusterView, name: str) -> bool:
+    """Whether there is such a node, and Kubernetes hears from it."""
+    return any(node.name == name and node.ready for node in view.nodes)
+
+
+def member_in(view: ClusterView, host: str) -> list[str]:
+    """The databases whose leader has a server at ``host``, or that have no leader to ask."""
+    return [str(db) for db in DATABASES if (pair := view.leader(db)) is None or pair[1].entry_at(host)]
+
+
+@dataclass(frozen=True)
+class ClearFiles(Step):
+    """Rename the databases *and* the saved raft headers of a node that is no member of either database any more.
+    Nothing is deleted: where the commands are typed, nobody compares these files with the leader's.
+
+    A node that does not answer gets two minutes, for it may be booting; then it is left alone, and the step's reply
+    says that its files must go before it is labelled again.
+    """
+
+    node: str
+    address: str
+    directory: str
+    heading = "clear the files on {0.node}"
+    undone = "none is needed: a removed server's files are of no use to raft, and stay as *.aside-TIME"
+    done = "the databases' files on {0.node} have other names"
+    on_node = True
+    call = "clear_files {0.node} {0.address}"
+    reads = ("raft of {0.address}",)
+    writes = ("files {0.node}",)
+    changed = "FILES-OTHER"
+
+    def commands(self, view: ClusterView) -> tuple[str, ...]:
+        if view.knows(Fact.DIRECTORY):
+            return (lines.on_node(self.node, self.address, lines.set_aside(word(self.directory), *DATABASES)),)
+        path = '{.spec.template.spec.volumes[?(@.name=="host-config-ovn")].hostPath.path}'
+        printed = lines.set_aside(path, *DATABASES) + '{"\\n"}'
+        look = f"kubectl get deployment {CENTRAL} -n {word(view.namespace)} -o jsonpath='{printed}'"
+        return (f"{look}  # then, on {clean(self.node)}, type the line that this prints",)
+
+    def idle(self, view: ClusterView, files: Callable[[str], NodeFiles]) -> bool:
+        found = files(self.node)
+        return not found.databases and all(problem.state is not FileState.UNREAD for problem in found.problems)
+
+    def blocked(self, view: ClusterView) -> Problem | None:
+        if still := member_in(view, self.address):
+            return Problem(
+                f"{self.address} may still be a member of {' and '.join(still)}",
+                why="the files of a member hold its votes and acknowledged writes",
+                todo=f"remove it from both databases first: ovnswap plan remove {self.node}",
+            )
+        pod = view.central_pod(self.node)
+        allowed = pod is not None and self.address in split_list(pod.env.get("NODE_IPS", ""))
+        if pod is not None and allowed and is_up(view, self.node):
+            return Problem(f"pod {pod.name} is still on {self.node}", why="its server would write the files again")
+        return None
+
+    def act(self, executor: Executor, view: ClusterView) -> Reply | None:
+        def answers() -> NodeFiles | None:
+            return found if (found := executor.files(self.node)).names is not None else None
+
+        try:
+            if not executor.wait(answers, BOOTS_WITHIN, f"{self.node} to answer").databases:
+                return Reply(0, "nothing there")
+        except WaitTimeout:
+            if not is_up(view, self.node):
+                later = f"clear {self.directory} there before it is labelled again"
+                return Reply(0, f"{self.node} can't be reached: {later}")
+        refuse_last_copy(executor, view, self.node, DATABASES)
+        reply = executor.remove_directory(self.node)
+        left = executor.files(self.node).databases
+        if not reply.ok or left:
+            seen = f"files are left on {self.node}: {', '.join(left) or reply.text}"
+            raise StepFailed(seen, todo=self.commands(view)[0])
+        return reply
+
+
+@dataclass(frozen=True)
+class AwaitPodOn(Goal):
+    """Wait until ovn-central has a pod on the newcomer's node. It may restart again and again, as its address is not
+    listed yet."""
+
+    node: str
+    deadline: ClassVar[float] = 120.0
+    read_only: ClassVar[bool] = True
+    heading = "await a pod on {0.node}"
+    done = "{0.node} has an ovn-central pod (which may restart: its address is not listed yet)"
+    call = "wait_pod {0.node}"
+    reads = ("raft nb", "raft sb", "pods ovn-central")
+    changed = "NEWCOMER-LATE"
+
+    def commands(self, view: ClusterView) -> tuple[str, ...]:
+        return (lines.listed_on(view, self.node),)
+
+    def pending(self, view: ClusterView) -> str | None:
+        if (pod := view.central_pod(self.node)) is None or pod.terminating:
+            return f"no ovn-central pod on {self.node} yet"
+        return next(iter(health.all_problems(view, ignore=(pod.address or "",))), None)
+
+
+@dataclass(frozen=True)
+class ConfirmAddresses(Step):
+    """Check that NODE_IPS still is what this procedure has set, and that all listed addresses are members. Automation
+    that puts it back would bring a leaver in again, or lock a newcomer out, at any later restart."""
+
+    addresses: tuple[str, ...]
+    deadline: ClassVar[float] = 60.0
+    read_only: ClassVar[bool] = True
+    heading = "confirm NODE_IPS of ovn-central"
+    done = 'it is "{0.value}"'
+    phase = Phase.KICK
+    call = "confirm {0.value}"
+    reads: ClassVar[tuple[str, ...] | None] = ("env ovn-central",)
+    writes: ClassVar[tuple[str, ...]] = ("NODE_IPS looked at",)
+    changed = "UNCONFIRMED"
+
+    @property
+    def value(self) -> str:
+        return join_list(self.addresses)
+
+    def commands(self, view: ClusterView) -> tuple[str, ...]:
+        path = '{.spec.template.spec.containers[0].env[?(@.name=="NODE_IPS")].value}'
+        return (f"kubectl get deployment/{CENTRAL} -n {word(view.namespace)} -o jsonpath='{path}'",)
+
+    def pending(self, view: ClusterView) -> str | None:
+        workload = view.workload(CENTRAL)
+        found = split_list(workload.env.get("NODE_IPS", "")) if workload is not None else ()
+        if found != self.addresses:
+            return f"NODE_IPS of {CENTRAL} is {join_list(found) or 'empty'}: {managers.changed(view.workload(CENTRAL))}"
+        for database in DATABASES:
+            hosts = health.member_hosts(view, database)
+            if gone := [address for address in self.addresses if address not in hosts]:
+                return f"{gone[0]} is no member of {database}: somebody has removed it"
+        return None
+
+
+@dataclass(frozen=True)
+class ConfirmEnd(ConfirmAddresses):
+    """The last look: NODE_IPS, OVN_DB_IPS of all workloads, replicas, members and labels are as this procedure has set
+    them.
+
+    A chart's upgrade or an install script may have put some of them back, and automation may have kicked a member
+    (ovn-kubernetes #1747). It waits a little first, because effects of commands take a moment to show.
+    """
+
+    heading = "confirm addresses, replicas and labels"
+    done = 'addresses are "{0.value}" everywhere, as many replicas, and no other node has the label'
+    phase = Phase.CLEAN_UP
+    reads = (
+        *("raft nb", "raft sb", "env ovn-central", "pods ovn-central", "paused", "brake", "labels"),
+        *("env ovs-ovn", "pods ovs-ovn", "env kube-ovn-controller", "pods kube-ovn-controller"),
+    )
+    writes = ()
+
+    def called(self, now: ClusterView, *, first: bool) -> str:
+        return " ".join(("confirm_end", word(self.value), *(word(node.name) for node in now.labelled())))
+
+    def act(self, executor: Executor, view: ClusterView) -> None:
+        executor.sleep(SHOWS)
+
+    def commands(self, view: ClusterView) -> tuple[str, ...]:
+        found = [*super().commands(view)]
+        if not view.knows(Fact.CLIENTS):  # there may be more than the plan has changed: ovn-ic-controller, ovs-ovn-dpdk
+            own = '{.metadata.name}: {.spec.template.spec.containers[*].env[?(@.name=="OVN_DB_IPS")].value}{"\\n"}'
+            form = f"jsonpath='{{range .items[*]}}{own}{{end}}'"
+            look = f"kubectl get deployment,daemonset -n {word(view.namespace)} -o {form}"
+            found.append(f"{look}  # until every list that is there is {clean(self.value)}")
+        where = f"-l {word(view.label[0])} -o wide" if view.knows(Fact.LABEL) else "-o wide --show-labels"
+        return (*found, f"kubectl get node {where}")
+
+    def pending(self, view: ClusterView) -> str | None:
+        if wrong := super().pending(view):
+            return wrong
+        for workload in view.workloads:
+            found = split_list(workload.env.get("OVN_DB_IPS", ""))
+            if found and found != self.addresses:
+                return f"OVN_DB_IPS of {workload.name} is {join_list(found)}: {managers.changed(workload)}"
+            if workload.name == CENTRAL and workload.replicas not in (None, len(self.addresses)):
+                seen = f"{CENTRAL} has {workload.replicas} replicas, not {len(self.addresses)}"
+                return f"{seen}: {managers.changed(workload)}"
+        for node in view.labelled() if not is_reserved(view.label[0]) else ():
+            if node.address not in self.addresses:
+                return f"{node.name} has the label {view.label[0]} again: {managers.changed(view.workload(CENTRAL))}"
+        return None

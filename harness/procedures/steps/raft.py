@@ -1,0 +1,240 @@
+"""Guarded steps that change a raft configuration, or look whether a change is whole."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, replace
+from typing import ClassVar
+
+from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, ServerEntry, health
+from harness.cluster.addresses import host_of
+from harness.errors import Inconclusive, StepFailed
+from harness.executor import Executor, Reply
+from harness.procedures.steps import command_lines as lines
+from harness.procedures.steps.base import Goal, Problem, Removal, Step, later
+from harness.procedures.steps.leadership import SETTLE, leader_hosts, request_transfer
+from harness.procedures.steps.projection import with_central
+from harness.util.quoting import clean, word
+
+
+@dataclass(frozen=True)
+class Backup(Step):
+    """Copy a database out as a standalone file: what recovery starts from, should all else fail. With ``source``, a
+    node, the copy is that server's, whatever cluster it belongs to."""
+
+    database: Database
+    source: str = later("")
+    read_only: ClassVar[bool] = True
+    done = "the copy of {0.database} is where you will find it"
+    unseen = True
+    reads = ("raft {0.database}",)
+    changed = "BACKUP-LATE"
+
+    @property
+    def title(self) -> str:
+        return f"back up {self.database}" + (f" of {self.source}" if self.source else "")
+
+    def called(self, now: ClusterView, *, first: bool) -> str:
+        return f"back_up {self.database}" + (f" {word(self.source)}" if self.source else "")
+
+    def commands(self, view: ClusterView) -> tuple[str, ...]:
+        if self.source:
+            path = f"{clean(self.source)}-{self.database.file}.backup"
+            return (lines.copied_out(view, lines.pod_on(view, self.source), self.database, path),)
+        return (lines.by_plugin(view, self.database, "backup"),)
+
+    def blocked(self, view: ClusterView) -> Problem | None:
+        if not self.source:
+            led = view.leader(self.database) is not None
+            return None if led else Problem(f"{self.database} has no leader to copy from")
+        report = view.report(self.database, self.source)
+        if report is not None and report.status is None:  # without a leader, the liveness probe restarts its pod
+            seen = f"{self.database} server on {self.source} does not answer"
+            pod = word(lines.pod_on(view, self.source))
+            return Problem(seen, todo=f"see why: kubectl describe pod -n {word(view.namespace)} {pod}")
+        return None
+
+    def act(self, executor: Executor, view: ClusterView) -> Reply | None:
+        """It costs a container several times the file's size in memory: the kernel may kill a server for it, and better
+        a follower than the leader. The leader comes last."""
+        pair = view.leader(self.database)
+        told = dict(view.statuses(self.database))
+        alike = [node for node, one in told.items() if health.is_voter(view, self.database, host_of(one.address))]
+        led = [pair[0]] if pair is not None else []
+        chosen = [self.source] if self.source else [*(node for node in alike if node not in led), *led]
+        assert chosen, "blocked() saw a leader in this view"
+        for node in chosen:
+            if (reply := executor.backup(self.database, node)).ok:
+                break
+        todo = "mend that (is its pod up? is the disk full?), then run the same command again"
+        return self.accepted(reply, todo)
+
+
+@dataclass(frozen=True)
+class Remove(Removal, Goal):
+    """Kick the server at ``address`` by its full sid, through the leader that all servers were asked for, and wait
+    until every survivor has the removal committed.
+
+    Refuses what OVSDB would accept and not survive: too few live members in the new configuration, a leader that has
+    committed nothing of its own term, another change pending, two servers at one address.
+    """
+
+    database: Database
+    address: str
+    deadline: ClassVar[float] = 60.0
+    repeatable: ClassVar[bool] = True
+    heading = "remove {0.address} from {0.database}"
+    undone = "a removed server can't come back with its id: `ovnswap plan add` brings the node in as a new server"
+    done = "no member lists {0.address} in {0.database}, and its leader has nothing left to commit"
+    call = "kick {0.database} {0.address}"
+    reads = ("NODE_IPS looked at",)
+    writes = ("raft {0.database}",)
+    changed = "REMOVE-ORDER"
+
+    @property
+    def safe_point(self) -> bool:  # type: ignore[override]
+        """After nb and before sb the two databases disagree; stopping there is allowed only after sb."""
+        return self.database is Database.SB
+
+    def entry(self, view: ClusterView) -> ServerEntry | None:
+        pair = view.leader(self.database)
+        entries = pair[1].entry_at(self.address) if pair is not None else ()
+        return entries[0] if entries else None
+
+    def commands(self, view: ClusterView) -> tuple[str, ...]:
+        """In the leader's pod, if that server stays; else in another member's, which passes the request on."""
+        pods = [pod for pod in view.pods_of(CENTRAL) if pod.active and pod.node and pod.address != self.address]
+        pair, entry = view.leader(self.database), self.entry(view)
+        leads = [pod.name for pod in pods if pair is not None and pod.node == pair[0]]
+        others = [pod.name for pod in pods if pod.ready and pod.address in health.live_hosts(view, self.database)]
+        pod = [*leads, *others, lines.placeholder("LEADER POD")][0]
+        sid = self._own_id(view, entry) or (entry.sid4 if entry is not None else lines.placeholder("ID"))
+        kick = f"ovn-appctl -t {self.database.control} cluster/kick {self.database.schema} {word(sid)}"
+        status = lines.status(view, pod, self.database)
+        return lines.in_pod(view, pod, kick), f"{status}  # and on every other member: no {clean(self.address)}"
+
+    def _ignored(self, view: ClusterView) -> set[str]:
+        """Hosts whose servers may be in any state: the leaver's, and silent or cut-off ones while only one database
+        still has the leaver. Its pod fails the health check then, so that its other server stops, too: waiting could
+        cost the majority."""
+        has = [self.address in health.member_hosts(view, database) for database in DATABASES]
+        silent = {*health.member_hosts(view, self.database)} - health.live_hosts(view, self.database)
+        return {self.address} | (silent if has.count(True) == 1 else set())
+
+    def blocked(self, view: ClusterView) -> Problem | None:
+        found = health.problems(view, self.database, ignore=self._ignored(view))
+        entry = self.entry(view)
+        if found and (entry is not None or view.leader(self.database) is None):
+            return Problem(found[0], why="a membership change may only be asked of a cluster in order")
+        safe, members, live, needed = health.removal_keeps_quorum(view, self.database, self.address)
+        if safe:
+            return None
+        seen = f"{self.database}: after removing {self.address}: {members} members, {live} live, {needed} needed"
+        return Problem(
+            seen,
+            why="there would be no leader; ovsdb-server accepts this kick and loses the cluster",
+            todo="bring the silent members back, or replace them first",
+        )
+
+    def act(self, executor: Executor, view: ClusterView) -> Reply | None:
+        pair = view.leader(self.database)
+        entry = self.entry(view)
+        if pair is None or entry is None:
+            return Reply(0, "already removed")
+        if self.database is Database.NB and leader_hosts(view).get(Database.SB) == self.address:
+            # Once this server has left nb, no ovn-northd reaches both leaders. Without a transfer, sb would receive no
+            # updates until the next step, which an operator may start much later.
+            request_transfer(executor, view, Database.SB)
+        try:
+            reply = executor.kick(self.database, pair[0], self.full_sid(executor, view, pair[0], entry))
+        except Inconclusive as unknown:
+            # The answer is lost, the kick may not be: pending() looks at every survivor before anything is repeated.
+            return Reply(0, f"no answer ({unknown.seen}): looking")
+        now = executor.view().leader(self.database) if "failed to send" in reply.text else pair
+        if now is None or now[0] != pair[0]:  # it led when we looked
+            executor.wait(lambda: self.blocked(executor.view()) is None, SETTLE, f"{self.database} to be in order")
+            return self.act(executor, executor.view())
+        if not reply.ok and "unknown server" not in reply.text and "in progress" not in reply.text:
+            raise StepFailed(
+                f"{self.database} kick of {self.address}: {reply.text}",
+                why="the leader did not take it",
+                todo="ovnswap status shows every member; mend what it names, then run the same command again",
+            )
+        return reply
+
+    def _own_id(self, view: ClusterView, entry: ServerEntry | None) -> str | None:
+        """What the server itself says: same database and same address, for four digits alone may be another's."""
+        if entry is None:
+            return None
+        told = [s for _, s in view.statuses(self.database) if s.server_id.startswith(entry.sid4)]
+        return next((s.server_id for s in told if host_of(s.address) == host_of(entry.address)), None)
+
+    def full_sid(self, executor: Executor, view: ClusterView, leader: str, entry: ServerEntry) -> str:
+        """All 32 digits: from the server itself, else from the leader's file; else its address, which also will do."""
+        if own := self._own_id(view, entry):
+            return own
+        in_file = executor.configuration(self.database, leader)
+        sids = [sid for sid, at in in_file.items() if host_of(at) == self.address and sid.startswith(entry.sid4)]
+        return sids[0] if len(sids) == 1 else entry.address
+
+    def pending(self, view: ClusterView) -> str | None:
+        return health.removed_everywhere(view, self.database, self.address, ignore=self._ignored(view))
+
+
+@dataclass(frozen=True)
+class AwaitNotReady(Goal):
+    """Wait until Kubernetes has noticed that the pod on ``node`` is out: only then does a scale-down choose it."""
+
+    node: str
+    deadline: ClassVar[float] = 180.0
+    read_only: ClassVar[bool] = True
+    heading = "await NotReady on {0.node}"
+    done = "the ovn-central pod on {0.node} is not Ready"
+    call = "wait_not_ready {0.node}"
+    reads = ("pods ovn-central",)
+
+    def after(self, view: ClusterView) -> ClusterView:
+        pods = (replace(pod, ready=False) if pod.node == self.node else pod for pod in view.pods_of(CENTRAL))
+        return with_central(view, pods)
+
+    def commands(self, view: ClusterView) -> tuple[str, ...]:
+        if (pod := view.central_pod(self.node)) is None:
+            return (f"{lines.listed_on(view, self.node)}  # none is there, or it is not Ready",)
+        where, name = f"-n {word(view.namespace)}", word(pod.name)
+        # Servers that have founded a cluster of their own keep their pod Ready; it has lost its place here by now.
+        wait = f"kubectl wait {where} pod/{name} --for=condition=Ready=false --timeout=180s"
+        return (f"{wait} || kubectl delete pod {where} {name}",)
+
+    def pending(self, view: ClusterView) -> str | None:
+        pod = view.central_pod(self.node)
+        return f"pod {pod.name} is still Ready" if pod is not None and pod.ready and not pod.terminating else None
+
+
+@dataclass(frozen=True)
+class AwaitInOrder(Step):
+    """Look at every server of both databases until all of them are caught-up voters that follow one leader each.
+
+    ``down`` lists addresses whose servers may be in any state (the dead node that is being replaced).
+    """
+
+    down: tuple[str, ...] = ()
+    deadline: ClassVar[float] = 120.0
+    read_only: ClassVar[bool] = True
+    heading = "check nb and sb on every member"
+    reads = ("raft nb", "raft sb", "rollout over")
+    changed = "BRAKES-LEFT"
+
+    def done_when(self, view: ClusterView) -> str:
+        words = "each database has one leader, and every server follows it and is caught up"
+        names = [node.name if (node := view.node_at(address)) else address for address in self.down]
+        return f"{words} ({', '.join(names)} excepted)" if names else words
+
+    def called(self, now: ClusterView, *, first: bool) -> str:
+        nodes, down = [word(node.name) for node in now.labelled()], map(word, self.down)
+        return " ".join(("look", *nodes, "--", *down) if first else ("in_order", *down))
+
+    def commands(self, view: ClusterView) -> tuple[str, ...]:
+        nb, sb = (lines.every_status(database, view.namespace) for database in DATABASES)
+        return nb, f"{sb}  # until all are in order: cluster member, one leader, no brackets after Connections:"
+
+    def pending(self, view: ClusterView) -> str | None:
+        return next(iter(health.all_problems(view, ignore=self.down, ghosts=self.down)), None)

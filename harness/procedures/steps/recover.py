@@ -1,0 +1,308 @@
+"""Steps that build a database anew from the last copy of it, after its majority was lost for good.
+
+The last copy is read and never written: the new cluster starts from a file of its own, and the old one keeps a name in
+the same directory. See "Recovering from permanent loss of a quorum" in ovsdb(7). A backup is put back into a running
+database, in one transaction (ovsdb-client(1), ``restore``).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import dataclass, replace
+from pathlib import Path
+from typing import ClassVar
+
+from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Fact, NodeFiles, Pod, health
+from harness.cluster.backup_file import IDENTITY, BackupFile, read_backup
+from harness.cluster.database_copy import ID_DIGITS, LAST_COPY
+from harness.cluster.forecast import Forecast, Impact, Standing
+from harness.cluster.view import AGENTS
+from harness.errors import Refused, StepFailed
+from harness.executor import Executor, Reply
+from harness.procedures.steps import command_lines as lines
+from harness.procedures.steps.base import Phase, Problem, Step, later
+from harness.procedures.steps.documented import DeletePods
+from harness.procedures.steps.nodes import is_up
+from harness.procedures.steps.projection import with_central, with_workload
+from harness.procedures.steps.repair import SetAside
+from harness.util.quoting import clean, word
+
+
+def led(view: ClusterView, databases: tuple[str, ...], founded: tuple[str, ...]) -> str | None:
+    """The first of ``databases`` that has a leader, but for clusters in ``founded``: then nothing is lost."""
+    leaders = ((name, view.leader(Database(name))) for name in databases)
+    return next((name for name, pair in leaders if pair is not None and pair[1].cluster_id not in founded), None)
+
+
+def _running_pod(view: ClusterView) -> Pod | None:
+    """An ovn-central pod on a node that can be reached: its servers have their files open."""
+    return next((p for p in view.pods_of(CENTRAL) if is_up(view, p.node or "") and (p.active or p.terminating)), None)
+
+
+@dataclass(frozen=True)
+class StopCentral(Step):
+    """Scale ovn-central to 0 and wait until no server runs on a node that can be reached: a new cluster may only be
+    made while nobody serves the old one.
+
+    ``gone`` are the nodes whose disks are lost for good, as the operator said. The step refuses if one of
+    ``databases``, which are to be recovered, has a leader again: then the missing members are back, and nothing is
+    lost. Only the clusters ``founded`` may lead, which a node has made with an empty disk."""
+
+    databases: tuple[str, ...]
+    gone: tuple[str, ...]
+    founded: tuple[str, ...] = later(())
+    safe_point: ClassVar[bool] = False
+    heading = "stop ovn-central"
+    done = "no ovn-central pod is left on a node that runs"
+    phase = Phase.RECOVER
+
+    def called(self, now: ClusterView, *, first: bool) -> str:
+        made = ("--", *self.founded) if self.founded else ()
+        return " ".join(("stop_central", *map(word, (*self.databases, *made))))
+
+    def after(self, view: ClusterView) -> ClusterView:
+        central = view.workload(CENTRAL)
+        return with_central(view if central is None else with_workload(view, replace(central, replicas=0)), ())
+
+    def commands(self, view: ClusterView) -> tuple[str, ...]:
+        where = f"-n {word(view.namespace)}"
+        scale = f"kubectl scale deployment/{CENTRAL} {where} --replicas=0"
+        return scale, f"kubectl get pod {where} -l app={CENTRAL} -o wide  # until none is left on a node that runs"
+
+    def undo(self, view: ClusterView) -> str:
+        central = view.workload(CENTRAL)
+        many = max(1, central.replicas if central is not None else 0, len(view.node_ips))
+        return f"kubectl scale deployment/{CENTRAL} -n {word(view.namespace)} --replicas={many}"
+
+    def satisfied(self, view: ClusterView) -> bool:
+        central = view.workload(CENTRAL)
+        return central is not None and central.replicas == 0 and self.pending(view) is None
+
+    def blocked(self, view: ClusterView) -> Problem | None:
+        if (back := led(view, self.databases, self.founded)) is None:
+            return None
+        why = "the members that were missing are back, and nothing is lost"
+        return Problem(f"{back} has a leader again", why=why, todo="ovnswap status", fatal=True)
+
+    def act(self, executor: Executor, view: ClusterView) -> None:
+        executor.scale(CENTRAL, 0)
+
+    def pending(self, view: ClusterView) -> str | None:
+        pod = _running_pod(view)
+        return f"pod {pod.name} is still on {pod.node}" if pod is not None else None
+
+    def impact(self, forecast: Forecast) -> Impact:
+        stopped = Forecast(*(Standing(forecast.of_database(db).members, frozenset()) for db in DATABASES))
+        return Impact(stopped, stopped)
+
+
+@dataclass(frozen=True)
+class FoundCluster(Step):
+    """Make a new cluster of one server from the copy on ``node``, with ``ovsdb-tool cluster-to-standalone`` and
+    ``create-cluster``. The copy keeps its content and gets a second name before the new file takes its place.
+
+    A server runs on the new file for a moment, and writes the first entry: without one check-cluster calls it empty,
+    and Kube-OVN's start script would replace it. ``source`` is the copy's name if it was set aside, else "".
+    """
+
+    database: Database
+    node: str
+    address: str
+    directory: str
+    source: str = later("")
+    deadline: ClassVar[float] = 120.0
+    safe_point: ClassVar[bool] = False
+    heading = "found {0.database} anew from the copy on {0.node}"
+    done = "{0.database.file} on {0.node} is a new cluster, and the old file stays beside it"
+    on_node = True
+    unseen = True
+    phase = Phase.RECOVER
+
+    def commands(self, view: ClusterView) -> tuple[str, ...]:
+        file = self.database.file
+        old = word(self.source or file)
+        directory = word(self.directory) if view.knows(Fact.DIRECTORY) else lines.placeholder("DIRECTORY")
+        plain = f"rm -f {file}.standalone {file}.new && ovsdb-tool cluster-to-standalone {file}.standalone {old}"
+        address = f"$(ovsdb-tool db-local-address {old} | sed {word(f's/:.*:/:[{self.address}]:/')})"
+        made = f"ovsdb-tool create-cluster {file}.new {file}.standalone {address}"
+        served = f"ovsdb-server --detach --no-chdir --pidfile=$PWD/pid --unixctl=$PWD/ctl {file}.new"
+        checked = f"sleep 3 && ovs-appctl -t $PWD/ctl exit && ovsdb-tool check-cluster {file}.new"
+        cluster = f"$(ovsdb-tool db-cid {old} | cut -c-{ID_DIGITS})"
+        kept = f"ln {old} {file}{LAST_COPY}{cluster}-$(date +%s)"
+        others = f"{self.database.header} {file}" if self.source else self.database.header
+        aside = f"for f in {others}; do [ ! -e $f ] || mv $f $f.aside-$(date +%s); done"
+        moved = f"mv {file}.new {file} && rm {file}.standalone"
+        where = f"on {clean(self.node)}, in a container of the {CENTRAL} image that has the directory"
+        return (f"{' && '.join((f'cd {directory}', plain, made, served, checked, kept, aside, moved))}  # {where}",)
+
+    def undo(self, view: ClusterView) -> str:
+        return f"the copy is {self.directory}/{self.database.file}{LAST_COPY}ID-TIME on {self.node}, as it was"
+
+    def satisfied(self, view: ClusterView) -> bool:
+        return view.leader(self.database) is not None
+
+    def blocked(self, view: ClusterView) -> Problem | None:
+        if (pod := _running_pod(view)) is None:
+            return None
+        return Problem(f"pod {pod.name} runs on {pod.node}", why="no server of the old cluster may run meanwhile")
+
+    def act(self, executor: Executor, view: ClusterView) -> Reply | None:
+        reply = executor.found_cluster(self.database, self.node, self.source)
+        why = f"the copy is untouched, and {CENTRAL} is stopped"
+        return self.accepted(reply, "mend that, then run the same command again", why)
+
+    def impact(self, forecast: Forecast) -> Impact:
+        alone = Standing((self.address,), frozenset())
+        return Impact(forecast, forecast.with_standing(self.database, alone))
+
+
+@dataclass(frozen=True)
+class SetOldAside(SetAside):
+    """The same for a member of the cluster that is lost, while ovn-central is stopped there: with its old file it would
+    look for members that are gone."""
+
+    call = ""
+
+    def satisfied(self, view: ClusterView) -> bool:
+        return health.is_voter(view, self.database, self.address)
+
+    def blocked(self, view: ClusterView) -> Problem | None:
+        if (pod := view.central_pod(self.node)) is not None and is_up(view, self.node):
+            return Problem(f"pod {pod.name} runs on {self.node}", why="its servers have these files open")
+        return None
+
+
+@dataclass(frozen=True)
+class ResetAgents(Step):
+    """Tell every ovn-controller that sb has begun anew: it remembers how far the old log had come, and takes a younger
+    one for stale data (ovn-controller(8), ``sb-cluster-state-reset``)."""
+
+    deadline: ClassVar[float] = 600.0
+    heading = "let ovn-controller read sb from its beginning"
+    done = "every ovn-controller has been told"
+    unseen = True
+    call = "reset_agents"
+
+    def commands(self, view: ClusterView) -> tuple[str, ...]:
+        where = f"-n {word(view.namespace)}"
+        reset = f"kubectl exec {where} $p -c openvswitch -- ovn-appctl -t ovn-controller sb-cluster-state-reset"
+        return (f"for p in $(kubectl get pod {where} -l {word(AGENTS)} -o name); do {reset}; done",)
+
+    def act(self, executor: Executor, view: ClusterView) -> Reply | None:
+        return executor.reset_agents()
+
+    def idle(self, view: ClusterView, files: Callable[[str], NodeFiles]) -> bool:
+        return True
+
+
+@dataclass(frozen=True)
+class RestartWriter(DeletePods):
+    """Restart a Deployment that writes from Kubernetes into nb. While kube-ovn-controller runs, it looks
+    for missing ports of pods alone (pkg/controller/inspection.go); ovn-ic remembers how far the old logs had come."""
+
+    heading = "restart {0.app}"
+    done = "it has started after the databases"
+    unseen = True
+    ends_itself = True
+
+
+def _same(file: str, digest: str) -> BackupFile:
+    found = read_backup(Path(file))
+    if found.digest != digest:
+        raise Refused(
+            f"{file} is another file than when the plan was made",
+            todo=f"make the plan anew: ovnswap plan restore {word(file)}",
+        )
+    return found
+
+
+@dataclass(frozen=True)
+class CompareBackup(Step):
+    """Hold the backup against the database of today: it must be of the same installation. Says how many rows each
+    has."""
+
+    database: Database
+    file: str
+    digest: str
+    read_only: ClassVar[bool] = True
+    heading = "compare the backup with {0.database} as it is"
+    done = "both have the same mac_prefix, and you know how many rows each has"
+    unseen = True
+
+    def commands(self, view: ClusterView) -> tuple[str, ...]:
+        table = "NB_Global" if self.database is Database.NB else "SB_Global"
+        query = f'["{self.database.schema}",{{"op":"select","table":"{table}","where":[],"columns":["options"]}}]'
+        now = f"kubectl ko {self.database.value}ctl get {table} . options:mac_prefix  # the same as in the file"
+        return f"ovsdb-tool query {word(self.file)} {word(query)}", now
+
+    def blocked(self, view: ClusterView) -> Problem | None:
+        if view.leader(self.database) is None:
+            why = "a backup is put back through the leader"
+            return Problem(f"{self.database} has no leader", why=why, todo="ovnswap status says what to do first")
+        return None
+
+    def act(self, executor: Executor, view: ClusterView) -> Reply | None:
+        backup, pair = _same(self.file, self.digest), view.leader(self.database)
+        assert pair is not None, "blocked() saw a leader in this view"
+        if executor.name == "sim":
+            return Reply(0, "the simulator has no rows of a real database to compare")
+        copy = executor.backup(self.database, pair[0])
+        if not copy.ok:
+            raise StepFailed(f"{self.database} can't be copied: {copy.text}", todo="run the same command again")
+        now = read_backup(Path(copy.text))
+        if backup.identity and now.identity and backup.identity != now.identity:
+            taken = f"ovn-nbctl set NB_Global . options:{IDENTITY}={word(backup.identity)}"
+            taken = lines.in_pod(view, lines.leader_pod(view, Database.NB), taken)
+            raise Refused(
+                f"{self.file} is of another cluster: {IDENTITY} {backup.identity}, here {now.identity}",
+                why="its rows would take the place of this cluster's",
+                todo="name a backup of this one. Where the databases began anew after a total loss, northd has drawn a "
+                f"new {IDENTITY}, and this is the right backup: {taken}; then the same again",
+            )
+        # The servers' own schema: the one that OVN installs has ephemeral columns, which no cluster has.
+        schema, socket = f"ovn-{self.database}.ovsschema", f"unix:/var/run/ovn/ovn{self.database}_db.sock"
+        pod = next((pod.name for pod in view.pods_of(CENTRAL) if pod.ready), None) or lines.placeholder("POD")
+        get = lines.in_pod(view, pod, f"ovsdb-client --no-leader-only get-schema {socket} {self.database.schema}")
+        convert = f"ovsdb-tool convert {word(self.file)} {schema} {word(f'{self.file}.converted')}"
+        todo = f"{get} >{schema} && {convert}, then name the file that this writes"
+        if backup.schema != now.schema:
+            seen = f"{self.file} has schema {backup.schema}, {self.database} has {now.schema}"
+            raise Refused(seen, why="it was made with another release of OVN", todo=todo)
+        if other := sorted({name for name, _ in backup.columns.items() ^ now.columns.items()}):
+            more = f" and {len(other) - 1} more" if len(other) > 1 else ""
+            seen = f"{self.file} has another schema than {self.database}, of the same version: {other[0]}{more} differ"
+            raise Refused(seen, why="the server would refuse it", todo=todo)
+        changed = [f"{table} {backup.rows[table]} (now {count})" for table, count in now.rows.items()]
+        return Reply(0, f"rows in the backup: {', '.join(changed)}")
+
+
+@dataclass(frozen=True)
+class RestoreBackup(Step):
+    """Replace everything in the database by the backup, in one transaction of its leader. Servers and configuration
+    stay as they are, and northd makes sb from nb."""
+
+    database: Database
+    file: str
+    digest: str
+    heading = "replace {0.database}'s rows by the backup"
+    undone = "ovnswap plan restore FILE, with the backup of {0.database} that the plan has made before"
+    done = "{0.database} has the rows of {0.file}"
+    unseen = True
+    phase = Phase.RECOVER
+
+    def commands(self, view: ClusterView) -> tuple[str, ...]:
+        socket = f"unix:/var/run/ovn/ovn{self.database}_db.sock"
+        restore = lines.in_pod(view, lines.leader_pod(view, self.database), "")
+        restore = restore.replace("kubectl exec", "kubectl exec -i", 1).rstrip()
+        return (f"{restore} ovsdb-client restore {socket} {self.database.schema} <{word(self.file)}",)
+
+    def blocked(self, view: ClusterView) -> Problem | None:
+        return Problem(f"{self.database} has no leader") if view.leader(self.database) is None else None
+
+    def act(self, executor: Executor, view: ClusterView) -> Reply | None:
+        backup, pair = _same(self.file, self.digest), view.leader(self.database)
+        assert pair is not None, "blocked() saw a leader in this view"
+        why = "it is one transaction: either it has changed everything, or nothing"
+        todo = "if it names a table, a column or a constraint, the backup is the reason: name another one; else "
+        self.accepted(executor.restore(self.database, pair[0], backup.path), f"{todo}run the same command again", why)
+        return Reply(0, f"restored: {backup.words()}")

@@ -1,0 +1,363 @@
+"""Steps that let one member start anew where it is: only its own servers, files and pod are touched.
+
+Whom a step is about is decided from what is there when it is taken: a server that came back by itself is left alone.
+Kube-OVN's start script (dist/images/start-db.sh) lets a database without a file join the members again; but a saved
+raft header (``.hdr``) would bring the old server id back, so that it goes too.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+from contextlib import suppress
+from dataclasses import dataclass
+from functools import cache
+from typing import ClassVar
+
+from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Fact, NodeFiles, health
+from harness.cluster.addresses import host_of, split_list
+from harness.cluster.database_copy import kept_back, unread_files
+from harness.cluster.forecast import Forecast, Impact
+from harness.cluster.health import majority
+from harness.cluster.view import MemberStatus, ServerEntry
+from harness.errors import StepFailed
+from harness.executor import Executor, Reply, WaitTimeout
+from harness.procedures.steps import command_lines as lines
+from harness.procedures.steps.base import Goal, Phase, Problem, Step, later
+from harness.procedures.steps.leadership import hand_over, leader_hosts, needed
+from harness.procedures.steps.manual import await_gone
+from harness.util.quoting import clean, word
+
+COMES_BACK = 60.0
+"""Cluster seconds that servers which do not answer get to start by themselves: a kubelet restarts them at once."""
+
+REMOVED = 60.0
+"""Cluster seconds until a removal is committed."""
+
+
+def runs_well(view: ClusterView, database: Database, host: str) -> MemberStatus | None:
+    """The server at ``host`` if nothing has to be done to it: it follows the leader of the cluster that counts, or is
+    just being taken in, and its storage is sound."""
+    if (pair := view.leader(database)) is None:
+        return None
+    status = next((s for _, s in view.statuses(database) if host_of(s.address) == host), None)
+    if status is None or health.is_foreign(view, database, status) or status.storage not in (None, "ok"):
+        return None
+    if status.is_leader and any(status == rival for _, rival in health.rivals(view, database)):
+        return None
+    adding = {one.sid4 for one in pair[1].adding} | {entry.sid4 for entry in pair[1].servers if entry.phase}
+    if status.server_id[:4] in adding:
+        return status
+    is_configured = any(entry.sid4 == status.server_id[:4] for entry in pair[1].entry_at(host))
+    return status if is_configured and status.is_member and status.has_leader else None
+
+
+def stale_entries(view: ClusterView, database: Database, host: str) -> tuple[ServerEntry, ...]:
+    """The servers that are configured at ``host`` and are not the one that runs well there."""
+    pair, well = view.leader(database), runs_well(view, database, host)
+    entries = pair[1].entry_at(host) if pair is not None else ()
+    return tuple(entry for entry in entries if well is None or entry.sid4 != well.server_id[:4])
+
+
+def asked_by(view: ClusterView, host: str) -> frozenset[str] | None:
+    """The hosts that have to lead while a file is missing at ``host``; None if any may. On the first node of NODE_IPS
+    the start script founds a cluster unless another server of that list leads nb, and joins sb only through such a
+    leader. In the middle of a change the list lacks a member."""
+    pods = (pod for pod in view.pods_of(CENTRAL) if pod.address == host and pod.active)
+    lists = [view.node_ips, *(split_list(pod.env.get("NODE_IPS", "")) for pod in pods)]
+    asked = [frozenset(hosts[1:]) for hosts in lists if hosts[:1] == (host,)]
+    return frozenset.intersection(*asked) if asked else None
+
+
+def others_in_order(view: ClusterView, database: Database, host: str, anew: tuple[str, ...] = ()) -> Problem | None:
+    """Why the other members of ``database`` can't be asked for a change, or do without the server at ``host``. Those at
+    ``anew`` start anew like it, and may be in any state."""
+    ghosts = tuple(f"configured at {one}: all but one are ghosts" for one in (host, *anew))
+    found = [one for one in health.problems(view, database, ignore=(host, *anew)) if not one.endswith(ghosts)]
+    if (pair := view.leader(database)) is not None and not pair[1].removing:
+        changing = [one.address for one in pair[1].adding] + [one.address for one in pair[1].servers if one.phase]
+        if all(host_of(address) in (host, *anew) for address in changing):  # the leader waits for no other server
+            found = [one for one in found if not one.endswith("a membership change pending")]
+    return Problem(found[0], why="a member is only let go while all others are in order") if found else None
+
+
+def keeps_majority(view: ClusterView, database: Database, gone: Iterable[ServerEntry]) -> Problem | None:
+    """Why ``gone`` can't be removed: the rest would have no majority that lives."""
+    taken = {entry.sid4 for entry in gone}
+    left = [entry for entry in health.members(view, database) if entry.sid4 not in taken]
+    answering = {s.server_id[:4] for _, s in view.statuses(database) if s.is_member and s.has_leader}
+    alive = sum(entry.sid4 in answering for entry in left)
+    if left and alive >= majority(len(left)):
+        return None
+    seen = f"{database}: {alive} of the {len(left)} other servers live, {majority(len(left)) if left else 1} are needed"
+    return Problem(seen, why="there would be no leader any more", todo="bring the other members back first")
+
+
+def refuse_last_copy(executor: Executor, view: ClusterView, node: str, databases: tuple[Database, ...]) -> None:
+    """Raise :class:`StepFailed` if ``node`` has rows that the leader's cluster lacks, or files that cannot be read."""
+    files = cache(executor.files)  # A file may be newer than the view, so the leader is queried again below.
+    unread = unread_files(view, files(node), databases)
+    if any(problem.name in ("", *(database.file for database in databases)) for problem in unread):
+        rename = lines.set_aside(word(view.directory), *databases)
+        raise StepFailed(
+            f"failed to read the database files on {node}: {'; '.join(map(str, unread))}",
+            why="their content is unknown, so they were left in place",
+            todo=f"fix this error, then rerun the command; to give up their data, first run on {node}: {rename}",
+        )
+    if kept_back(view, files, node, databases) and (seen := kept_back(executor.view(), files, node, databases)):
+        todo = "run ovnswap status, which shows how to keep the running data and how to recover from this copy"
+        raise StepFailed(seen, why="they may be the last copy of the data", todo=todo)
+
+
+@dataclass(frozen=True)
+class AwaitReturn(Step):
+    """Give the servers on a node a minute to come back by themselves: one that only restarts needs no repair."""
+
+    node: str
+    address: str
+    databases: tuple[str, ...]
+    read_only: ClassVar[bool] = True
+    heading = "see whether {0.node} comes back by itself"
+    done = "its servers are back, or a minute is over"
+    call = "wait_back {0.address}"
+
+    def commands(self, view: ClusterView) -> tuple[str, ...]:
+        return (f"{lines.listed_on(view, self.node)} --watch  # for a minute",)
+
+    def satisfied(self, view: ClusterView) -> bool:
+        return all(runs_well(view, Database(name), self.address) is not None for name in self.databases)
+
+    def act(self, executor: Executor, view: ClusterView) -> Reply | None:
+        with suppress(WaitTimeout):
+            executor.wait(lambda: self.satisfied(executor.view()), COMES_BACK, f"{self.node} to come back")
+            return Reply(0, "it has come back")
+        return Reply(0, "it has not come back")
+
+
+@dataclass(frozen=True)
+class RemoveStale(Goal):
+    """Kick the servers at ``address`` that do not run there any more, or that run with a file which is of no use, by
+    their full ids and one after the other. The one that runs well stays. Members at the addresses ``down`` may be in
+    any state, as long as a majority is left."""
+
+    database: Database
+    node: str
+    address: str
+    down: tuple[str, ...] = later(())
+    deadline: ClassVar[float] = 120.0
+    repeatable: ClassVar[bool] = True
+    heading = "remove the old {0.database} server of {0.node}"
+    undone = "a removed server can't come back with its id; the next steps let it join as a new one"
+    done = "{0.database} has no server at {0.address} but the one that runs there well, if there is one"
+    phase = Phase.KICK
+
+    def commands(self, view: ClusterView) -> tuple[str, ...]:
+        pod = lines.leader_pod(view, self.database)
+        old = [word(self._id(view, entry)) for entry in stale_entries(view, self.database, self.address)]
+        kick = f"ovn-appctl -t {self.database.control} cluster/kick {self.database.schema}"
+        kicks = [lines.in_pod(view, pod, f"{kick} {sid}") for sid in old or [word(lines.placeholder("OLD ID"))]]
+        return (*kicks, f"{lines.status(view, pod, self.database)}  # until it lists none of these ids")
+
+    def _id(self, view: ClusterView, entry: ServerEntry) -> str:
+        told = [s.server_id for _, s in view.statuses(self.database) if s.server_id.startswith(entry.sid4)]
+        return told[0] if len(told) == 1 else entry.sid4
+
+    def blocked(self, view: ClusterView) -> Problem | None:
+        doubled = tuple(health.doubled_hosts(view, self.database))  # their own dead ids are no reason to keep these
+        problem = others_in_order(view, self.database, self.address, (*doubled, *self.down))
+        return problem or keeps_majority(view, self.database, stale_entries(view, self.database, self.address))
+
+    def act(self, executor: Executor, view: ClusterView) -> Reply | None:
+        pair = view.leader(self.database)
+        leads = pair is not None and host_of(pair[1].address) == self.address
+        if leads and runs_well(view, self.database, self.address) is None:
+            hand_over(executor, self.node)
+        said = []
+        for _ in stale_entries(view, self.database, self.address):
+            said.append(self._kick_next(executor))
+            with suppress(WaitTimeout):
+                executor.wait(lambda: self._settled(executor.view()), REMOVED, "the removal to be committed")
+        return Reply(0, said[-1] if said else "already removed")
+
+    def _kick_next(self, executor: Executor) -> str:
+        view = executor.view()
+        pair, stale = view.leader(self.database), stale_entries(view, self.database, self.address)
+        if pair is None or not stale or self.blocked(view) is not None:
+            return "not asked: the cluster has changed"
+        if host_of(pair[1].address) == self.address and stale[0].is_self:
+            seen = f"{self.node} leads {self.database} and does not hand over"
+            raise StepFailed(seen, todo="wait a minute, then run the same command again")
+        in_file = [sid for sid in executor.configuration(self.database, pair[0]) if sid.startswith(stale[0].sid4)]
+        reply = executor.kick(self.database, pair[0], in_file[0] if len(in_file) == 1 else self._id(view, stale[0]))
+        if not reply.ok:
+            raise StepFailed(
+                f"kick of {stale[0].sid4} from {self.database}: {reply.text}",
+                why="the leader may have changed, or lost its majority",
+                todo="ovnswap status shows every member; mend what it names, then run the same command again",
+            )
+        return reply.text
+
+    def _settled(self, view: ClusterView) -> bool:
+        pair = view.leader(self.database)
+        return pair is not None and not pair[1].removing and pair[1].own_term_committed
+
+    def pending(self, view: ClusterView) -> str | None:
+        if (pair := view.leader(self.database)) is None:
+            return f"{self.database} has no leader"
+        if stale := stale_entries(view, self.database, self.address):
+            return f"{self.database} leader on {pair[0]} still has server {stale[0].sid4} at {self.address}"
+        if not self._settled(view):
+            return f"{self.database} leader on {pair[0]} has not committed the removal"
+        return None
+
+    def impact(self, forecast: Forecast) -> Impact:
+        after = forecast.without_one(self.database, self.address)
+        return Impact(after, after)
+
+
+@dataclass(frozen=True)
+class SetAside(Step):
+    """Rename one database's file and its saved raft header on a node, so that its server starts with none. Nothing is
+    deleted: what is in them can still be read. Rows that the leader lacks are only set aside if they are ``given_up``.
+    """
+
+    database: Database
+    node: str
+    address: str
+    directory: str
+    given_up: bool = later(default=False)
+    heading = "set {0.database}'s files on {0.node} aside"
+    undone = "none is needed: a removed server's files are of no use to raft, and their content is still there"
+    done = "neither {0.database.file} nor {0.database.header} is in {0.directory} on {0.node}"
+    on_node = True
+    phase = Phase.KICK
+    call = "set_aside {0.database} {0.node} {0.address}"
+
+    @property
+    def names(self) -> tuple[str, str]:
+        return self.database.file, self.database.header
+
+    @property
+    def _sought(self) -> tuple[Database, ...]:
+        """The databases whose leaders the start script has to find."""
+        return tuple(dict.fromkeys((Database.NB, self.database)))
+
+    def commands(self, view: ClusterView) -> tuple[str, ...]:
+        asked, typed = asked_by(view, self.address), []
+        for db in self._sought if asked else ():
+            outside = health.live_hosts(view, db).difference(asked or ())
+            if pods := [pod.name for pod in view.pods_of(CENTRAL) if pod.ready and pod.address in outside]:
+                until = f"{db}'s leader is at {' or '.join(sorted(asked or ()))}, or {self.node} can't join again"
+                typed += [lines.hand_over(view, pod, db) for pod in pods]
+                typed.append(f"{lines.by_plugin(view, db, 'status')}  # until {clean(until)}")
+        if (pod := view.central_pod(self.node)) is not None and pod.phase == "Running" and pod.ready:
+            return *typed, lines.in_pod(view, pod.name, f"sh -c '{lines.set_aside('/etc/ovn', self.database)}'")
+        directory = word(self.directory) if view.knows(Fact.DIRECTORY) else lines.placeholder("DIRECTORY")
+        return *typed, lines.on_node(self.node, self.address, lines.set_aside(directory, self.database))
+
+    def satisfied(self, view: ClusterView) -> bool:
+        return runs_well(view, self.database, self.address) is not None
+
+    def idle(self, view: ClusterView, files: Callable[[str], NodeFiles]) -> bool:
+        return self.satisfied(view) or not set(files(self.node).names or ()).intersection(self.names)
+
+    def blocked(self, view: ClusterView) -> Problem | None:
+        if (pair := view.leader(self.database)) is None:
+            return Problem(f"{self.database} has no leader", why="the server could not join again")
+        if pair[1].entry_at(self.address):
+            return Problem(
+                f"{self.address} is still a member of {self.database}",
+                why="the file of a member holds its votes and acknowledged writes",
+                todo=f"kick that server first: ovnswap plan repair {self.node}",
+            )
+        return None
+
+    def act(self, executor: Executor, view: ClusterView) -> Reply | None:
+        if not self.given_up:
+            refuse_last_copy(executor, view, self.node, (self.database,))
+        asked = asked_by(view, self.address)
+        for db in self._sought * 2 if asked is not None else ():  # a server that hands over may get the other one
+            if (pair := executor.view().leader(db)) is not None and host_of(pair[1].address) not in (asked or ()):
+                hand_over(executor, pair[0])
+        if asked is not None and not asked.issuperset(map(leader_hosts(executor.view()).get, self._sought)):
+            raise StepFailed(
+                f"{self.node} is the first of its NODE_IPS, and a leader is no other server of that list",
+                why="without its file it would found a second cluster, to which clients write, or find none",
+                todo="run the same command again: it asks the leaders to hand over once more",
+            )
+        return self.accepted(executor.set_aside(self.node, self.names), self.commands(view)[-1])
+
+
+@dataclass(frozen=True)
+class RestartPod(Step):
+    """Delete the one ovn-central pod on a node, so that its servers start anew; skipped where they have by themselves.
+    A server there that leads hands over first.
+
+    All other members must be in order, but for the members at the addresses ``following``: their turn comes
+    afterwards."""
+
+    node: str
+    address: str
+    databases: tuple[str, ...]
+    following: tuple[str, ...] = later(())
+    heading = "restart the pod on {0.node}"
+    done = "{0.node} has a new ovn-central pod"
+    phase = Phase.ROLL
+
+    def commands(self, view: ClusterView) -> tuple[str, ...]:
+        pod = lines.pod_on(view, self.node)
+        kept = [db for db in DATABASES if db.value not in self.databases]
+        return (*(lines.hand_over(view, pod, db) for db in kept), lines.restart(view, pod, kept))
+
+    def satisfied(self, view: ClusterView) -> bool:
+        return all(runs_well(view, Database(name), self.address) is not None for name in self.databases)
+
+    def blocked(self, view: ClusterView) -> Problem | None:
+        found = (others_in_order(view, database, self.address, self.following) for database in DATABASES)
+        return next(filter(None, found), None) or needed(view, self.address)
+
+    def act(self, executor: Executor, view: ClusterView) -> Reply | None:
+        hand_over(executor, self.node)
+        view = executor.view()
+        pod = view.central_pod(self.node)
+        if self.satisfied(view) or pod is None or pod.terminating:
+            return Reply(0, "it has started anew by itself")
+        if (problem := self.blocked(view)) is not None:
+            raise StepFailed(problem.seen, why=problem.why, todo=problem.todo or "run the same command again")
+        executor.delete_pod(pod.name)
+        return await_gone(executor, (pod.name,), self.deadline)
+
+    def impact(self, forecast: Forecast) -> Impact:
+        return Impact(forecast.down(self.address), forecast)
+
+
+@dataclass(frozen=True)
+class AwaitVoter(Goal):
+    """Wait until the server at ``address`` is a caught-up voter of both databases, as leader and server say, and its
+    pod is Ready. Members at the addresses ``down`` may be in any state."""
+
+    node: str
+    address: str
+    down: tuple[str, ...] = later(())
+    deadline: ClassVar[float] = 600.0
+    read_only: ClassVar[bool] = True
+    heading = "await {0.node}'s vote in nb and sb"
+    done = "every server is a caught-up voter in nb and sb, that of {0.node} among them"
+    phase = Phase.RECOVER
+
+    def called(self, now: ClusterView, *, first: bool) -> str:
+        return " ".join(("wait_voter", *map(word, (self.address, *self.down))))
+
+    def commands(self, view: ClusterView) -> tuple[str, ...]:
+        return (lines.look_until(view, f"{self.address} is a caught-up voter in both"),)
+
+    def pending(self, view: ClusterView) -> str | None:
+        waits = [database for database in DATABASES if not health.is_voter(view, database, self.address)]
+        if waits:
+            return f"{self.node} is no caught-up voter of {' and '.join(map(str, waits))} yet"
+        if (pod := view.central_pod(self.node)) is None or not pod.ready:
+            return f"the pod on {self.node} is not Ready yet"
+        return next(iter(health.all_problems(view, ignore=self.down, ghosts=self.down)), None)
+
+    def impact(self, forecast: Forecast) -> Impact:
+        after = forecast.added(self.address)
+        return Impact(forecast, after)

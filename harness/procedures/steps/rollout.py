@@ -1,0 +1,604 @@
+"""Steps that steer which ovn-central pod restarts, and when, so that raft never loses its majority.
+
+The brakes are ``rollout pause`` (nothing more is deleted), ``minReadySeconds`` (the next deletion waits for it should
+the pause come late) and the ReplicaSet's own ranking (the leaver's pod goes last). See docs/facts.md.
+"""
+
+from __future__ import annotations
+
+import json
+from contextlib import suppress
+from dataclasses import dataclass, replace
+from enum import Enum
+from typing import ClassVar
+
+from harness.cluster import CENTRAL, DATABASES, ClusterView, Fact, Pod, Workload, health, rollout_order, saved_fields
+from harness.cluster import gitops as managers
+from harness.cluster.addresses import join_list, split_list
+from harness.cluster.forecast import Forecast, Impact
+from harness.cluster.placement import is_reserved
+from harness.errors import OvnswapError, StepFailed
+from harness.executor import Executor, WaitTimeout
+from harness.procedures.steps import command_lines as lines
+from harness.procedures.steps.base import Phase, Problem, Step, Touched, later
+from harness.procedures.steps.documented import Scale, SetEnv
+from harness.procedures.steps.leadership import SETTLE, KeepTogether, hand_over, needed
+from harness.procedures.steps.projection import pod_on, with_central
+from harness.util.quoting import word
+
+
+@dataclass(frozen=True)
+class SetMinReadySeconds(Step):
+    """Set ``minReadySeconds``, which delays the rollout's next pod deletion and restarts no pod.
+
+    With ``seconds`` 0, the step restores the value from before the run (:mod:`harness.cluster.saved_fields`).
+    """
+
+    workload: str
+    seconds: int
+    changed = "BRAKES"
+
+    @property
+    def title(self) -> str:
+        return f"minReadySeconds {self.seconds or '0 or previous value'}"
+
+    def _target(self, view: ClusterView) -> int:
+        workload = view.workload(self.workload)
+        return self.seconds or (saved_fields.original_min_ready_seconds(workload) if workload is not None else 0)
+
+    def commands(self, view: ClusterView) -> tuple[str, ...]:
+        workload, target = view.workload(self.workload), self._target(view)
+        current, saved = (workload.min_ready_seconds, dict(workload.saved)) if workload is not None else (0, {})
+        if target and not self.seconds:  # The view may predate the step that writes the annotation.
+            saved[saved_fields.MIN_READY_SECONDS] = target
+        patch = json.dumps(
+            saved_fields.build_patch(saved_fields.MIN_READY_SECONDS, target, current, saved), separators=(",", ":")
+        )
+        return (f"kubectl patch deployment -n {word(view.namespace)} {word(self.workload)} -p {word(patch)}",)
+
+    def called(self, now: ClusterView, *, first: bool) -> str:
+        """Return a call that reads the previous value at run time, because the plan's input may not contain it."""
+        if self.workload != CENTRAL or self.seconds not in (0, rollout_order.BRAKE):
+            return self.commands(now)[0]
+        return "override_min_ready" if self.seconds else "restore_min_ready"
+
+    def done_when(self, view: ClusterView) -> str:
+        return f"minReadySeconds of {self.workload} is {self._target(view)}"
+
+    def touches(self) -> Touched:
+        """The brake begins a rollout that is watched: what it needs comes before it."""
+        if not self.seconds:
+            return frozenset(), frozenset({"brake"})
+        return frozenset({"labels"}), frozenset({"brake", f"pods {self.workload}"})
+
+    def undo(self, view: ClusterView) -> str:
+        return SetMinReadySeconds(self.workload, 0).commands(view)[0]
+
+    def satisfied(self, view: ClusterView) -> bool:
+        workload = view.workload(self.workload)
+        return workload is not None and workload.min_ready_seconds == self._target(view)
+
+    def act(self, executor: Executor, view: ClusterView) -> None:
+        executor.patch_rollout(self.workload, min_ready_seconds=self._target(view))
+
+
+@dataclass(frozen=True)
+class PauseRollout(Step):
+    """``kubectl rollout pause``: template changes make no new pods until it is resumed."""
+
+    workload: str
+    heading = "pause {0.workload}"
+    line = "kubectl rollout pause deployment/{0.workload} -n {1.namespace}"
+    done = "{0.workload} is paused"
+    reads = ("brake",)
+    writes = ("paused",)
+    changed = "BRAKES"
+
+    def called(self, now: ClusterView, *, first: bool) -> str:
+        return "hold" if self.workload == CENTRAL else ""
+
+    def undo(self, view: ClusterView) -> str:
+        return lines.rollout(view, "resume", self.workload)
+
+    def satisfied(self, view: ClusterView) -> bool:
+        workload = view.workload(self.workload)
+        return workload is not None and workload.paused
+
+    def act(self, executor: Executor, view: ClusterView) -> None:
+        executor.pause(self.workload)
+
+
+def hold(executor: Executor, view: ClusterView, workload: str = CENTRAL) -> None:
+    """Pause a rollout that goes on. Raises StepFailed, with the command that does it, if it can't be done."""
+    try:
+        executor.pause(workload)
+    except (OvnswapError, KeyboardInterrupt) as error:
+        seen = error.seen if isinstance(error, OvnswapError) else "interrupted before the API server had answered"
+        raise StepFailed(
+            f"the rollout of {workload} goes on, and nobody holds it: {seen}",
+            why="one member after the other restarts unwatched",
+            todo=f"at once: {lines.rollout(view, 'pause', workload)}",
+        ) from None
+
+
+@dataclass(frozen=True)
+class ResumeRollout(Step):
+    """``kubectl rollout resume``, when every pod that should be is made from the new template already."""
+
+    workload: str
+    heading = "resume {0.workload}"
+    line = "kubectl rollout resume deployment/{0.workload} -n {1.namespace}"
+    done = "{0.workload} is not paused, and no pod restarts"
+    reads = ("pods ovn-central",)
+    writes = ("paused",)
+    changed = "BRAKES-LEFT"
+
+    def called(self, now: ClusterView, *, first: bool) -> str:
+        return "resume" if self.workload == CENTRAL else ""
+
+    def satisfied(self, view: ClusterView) -> bool:
+        workload = view.workload(self.workload)
+        return workload is not None and not workload.paused
+
+    def blocked(self, view: ClusterView) -> Problem | None:
+        workload = view.workload(self.workload)
+        left = rollout_order.outdated(view, workload) if workload is not None else ()
+        if running := [pod for pod in left if pod.node]:  # one that waits for a node has no server to restart
+            names = ", ".join(pod.name for pod in running)
+            return Problem(f"pods of the old template are left: {names}", why="resuming would restart them unwatched")
+        return None
+
+    def act(self, executor: Executor, view: ClusterView) -> None:
+        executor.resume(self.workload)
+
+
+@dataclass(frozen=True)
+class KeepPodForLast(Step):
+    """Make the rollout delete the pod on ``node`` last.
+
+    Kubernetes 1.22 and later: a deletion cost on that pod. Before: pods that have been Ready for longer are deleted one
+    at a time, with all servers in order in between, until that pod is the longest Ready. Both, where the release is not
+    known. ``restarts``: whether members restart for it, which the forecast counts. ``apart`` as for
+    :class:`RollNextPod`.
+    """
+
+    node: str
+    restarts: bool = True
+    apart: tuple[str, ...] = later(())
+    deadline: ClassVar[float] = 600.0
+    loads = True
+    heading = "keep {0.node}'s pod for last"
+    done = "all are Ready, and a rollout would delete the ovn-central pod on {0.node} last"
+    call = "keep_for_last {0.node}"
+    reads = ("labels",)
+    writes = ("raft nb", "raft sb", "pods ovn-central")
+    changed = "LEAVER-EARLY"
+
+    def older(self, view: ClusterView) -> tuple[Pod, ...]:
+        """Pods that the rollout would delete after the one on ``node`` if deletion costs do not count, the longest
+        Ready first; all others if the times are not known."""
+        if (mine := view.central_pod(self.node)) is None or not mine.ready:
+            return ()
+        since = mine.ready_since if mine.ready_since is not None and view.knows(Fact.READY_SINCE) else float("inf")
+        others = [p for p in view.pods_of(CENTRAL) if p.node != self.node and p.ready and not p.terminating]
+        older = [p for p in others if p.ready_since is None or p.ready_since <= since]
+        return tuple(sorted(older, key=lambda pod: pod.ready_since or 0.0))
+
+    def after(self, view: ClusterView) -> ClusterView:
+        """The kept pod has its deletion cost, and pods restarted by hand became Ready in the order of their
+        restarts."""
+        mine = view.central_pod(self.node)
+        kept = rollout_order.KEEP_COST if mine is None else rollout_order.cost_to_keep(view, mine)
+        restarted = [] if rollout_order.has_deletion_cost(view) else [pod.name for pod in self.older(view)]
+        pods = list(view.pods_of(CENTRAL))
+        for at, pod in enumerate(pods):
+            if pod.node == self.node:
+                pods[at] = replace(pod, annotations={**pod.annotations, rollout_order.DELETION_COST: str(kept)})
+            elif pod.name in restarted:
+                pods[at] = replace(pod, ready_since=view.at + 1.0 + restarted.index(pod.name))
+        return with_central(view, pods)
+
+    def commands(self, view: ClusterView) -> tuple[str, ...]:
+        mine = view.central_pod(self.node)
+        return lines.keep_for_last(view, mine, self.older(view)) if mine is not None else ()
+
+    def undo(self, view: ClusterView) -> str:
+        if (mine := view.central_pod(self.node)) is None or not rollout_order.may_have_deletion_cost(view):
+            return "nothing to undo"
+        return f"kubectl annotate pod -n {word(view.namespace)} {word(mine.name)} {rollout_order.DELETION_COST}-"
+
+    def satisfied(self, view: ClusterView) -> bool:
+        if (mine := view.central_pod(self.node)) is None or mine.terminating:
+            return True
+        kept = rollout_order.cost(mine) >= rollout_order.cost_to_keep(view, mine)
+        if rollout_order.has_deletion_cost(view):
+            return kept
+        return mine.ready and (kept or not rollout_order.may_have_deletion_cost(view)) and not self.older(view)
+
+    def blocked(self, view: ClusterView) -> Problem | None:
+        found, mine = health.all_problems(view), view.central_pod(self.node)
+        if not found and mine is not None and not mine.ready:  # its machine may just have come back
+            return Problem(f"pod {mine.name} is not Ready", why="a rollout deletes such a pod first")
+        return Problem(found[0], why="a pod may only be restarted while all servers are in order") if found else None
+
+    def act(self, executor: Executor, view: ClusterView) -> None:
+        if (mine := view.central_pod(self.node)) is None:
+            return
+        if rollout_order.may_have_deletion_cost(view):
+            executor.annotate_pod(mine.name, rollout_order.DELETION_COST, str(rollout_order.cost_to_keep(view, mine)))
+        while not rollout_order.has_deletion_cost(view) and (older := self.older(executor.view())):
+            restart_one(executor, older[0], self.deadline, self.apart)
+
+    def impact(self, forecast: Forecast) -> Impact:
+        return Impact(forecast.worst_restart() if self.restarts else forecast, forecast)
+
+
+def restart_one(executor: Executor, pod: Pod, deadline: float, apart: tuple[str, ...] = ()) -> None:
+    """Delete one pod by hand and wait until all servers are in order again."""
+    hand_over(executor, pod.node, apart)
+    # Handing over takes seconds, in which another member may have been lost: look again.
+    executor.wait(lambda: not health.all_problems(executor.view()), deadline, "all servers to be in order again")
+    executor.delete_pod(pod.name)
+
+    def back() -> bool:
+        view = executor.view()
+        if apart:
+            KeepTogether(*apart).tend(executor, view)
+        replaced = all(other.name != pod.name for other in view.pods_of(CENTRAL))
+        here = view.central_pod(pod.node or "")
+        return replaced and here is not None and here.ready and not health.all_problems(view)
+
+    executor.wait(back, deadline, f"the servers on {pod.node} to be caught-up voters again")
+
+
+class Stage(Enum):
+    """How far a rollout is with the pods that it may replace now."""
+
+    OUTDATED = "one has still to go"
+    DELETED = "one is gone, and has no replacement: a pause would keep the Deployment from making it"
+    GOES_ON = "all are replaced, and the next may go"
+    HELD = "all are replaced, and no other goes"
+
+
+ROLLED = (Stage.GOES_ON, Stage.HELD)
+
+
+def _next_victim(view: ClusterView) -> Pod | None:
+    return rollout_order.next_victim(view, central) if (central := view.workload(CENTRAL)) is not None else None
+
+
+@dataclass(frozen=True)
+class RollNextPod(Step):
+    """Let the paused rollout replace exactly one pod, and hold it again until raft is whole.
+
+    ``number`` of ``total`` outdated pods. ``last`` names the node whose pod must not go before all others (the
+    leaver), ``newcomer`` the address that this step brings into raft. ``apart``: the leaver and the newcomer, which may
+    not lead one database each meanwhile. ``accept_stall`` allows restarting a member whose absence costs quorum.
+    """
+
+    number: int
+    total: int
+    last: str = ""
+    newcomer: str = ""
+    leaver: str = ""
+    apart: tuple[str, ...] = ()
+    accept_stall: bool = False
+    deadline: ClassVar[float] = 600.0
+    loads = True
+    heading = "roll pod {0.number} of {0.total}"
+    phase = Phase.ROLL
+    reads = ("env ovn-central", "labels")
+    writes = ("raft nb", "raft sb", "pods ovn-central", "NODE_IPS looked at", "paused")
+    changed = "POD-SKIPPED"
+
+    def done_when(self, view: ClusterView) -> str:
+        words = f"{self.number} of {self.total} pods are made from the new template, and the rollout is paused again"
+        if self.newcomer:
+            return f"{words}; {self.newcomer} is a caught-up voter in nb and sb"
+        if self.leaver and self.number == self.total:
+            return f"{words}; the last pod's replacement is Pending"
+        return f"{words}; the new pod is Ready, and every server is a caught-up voter"
+
+    def called(self, now: ClusterView, *, first: bool) -> str:
+        left = self.total - self.number
+        if self.newcomer:
+            return f"roll_new {left} {word(self.newcomer)}"
+        if self.leaver:
+            return f"roll_last {left} {word(self.leaver)}"
+        return f"roll_next {left}" + (f" {word(self.last)}" if self.last else "")
+
+    def after(self, view: ClusterView) -> ClusterView:
+        central, victim = view.workload(CENTRAL), _next_victim(view)
+        if central is None or victim is None:
+            return view
+        since = view.at + 100.0 + self.number
+        new = replace(victim, env=central.env, behind=False, annotations={}, ready=True, ready_since=since)
+        newcomer = view.node_at(self.newcomer) if self.newcomer else None
+        if newcomer is not None:
+            new = replace(new, name=pod_on(newcomer.name), node=newcomer.name, address=newcomer.address)
+        elif self.takes_away(victim):
+            new = replace(new, name=lines.placeholder("NEW POD"), node=None, address=None, phase="Pending", ready=False)
+        # Of several that may go now, the others go next, and nobody knows which of them is left.
+        alike = () if rollout_order.is_certain(view, victim) else rollout_order.alike(view, victim)
+        pods = (replace(pod, ready_since=None) if pod in alike else pod for pod in view.pods_of(CENTRAL))
+        return with_central(view, (new if pod is victim else pod for pod in pods))
+
+    def commands(self, view: ClusterView) -> tuple[str, ...]:
+        victim = _next_victim(view)
+        comes = view.node_at(self.newcomer) if self.newcomer else view.node(victim.node or "") if victim else None
+        leaves = self.takes_away(victim)
+        typed = lines.roll(view, victim, None if leaves else comes, self.newcomer)
+        if leaves:
+            return typed
+        # The look comes after minReadySeconds: once let go, a rollout takes its pod whoever is lost meanwhile.
+        brake = (f"sleep {rollout_order.BRAKE}",) if self.number < self.total else ()
+        return *typed, *brake, lines.look_until(view, f"{self.newcomer or 'every server'} is a caught-up voter in both")
+
+    def takes_away(self, victim: Pod | None) -> bool:
+        """Whether this step deletes the leaver's pod, whose replacement has no node."""
+        is_its = victim is not None and victim.address == self.leaver
+        return bool(self.leaver) and (is_its or self.number == self.total)
+
+    def undo(self, view: ClusterView) -> str:
+        """A newcomer that votes can only be removed. Otherwise the old addresses come back while the rollout is held,
+        so that no further pod gets the new ones."""
+        if self.newcomer:
+            return f"it is a member now: `ovnswap plan remove {word(view.name_at(self.newcomer))}` takes it out again"
+        victim = _next_victim(view)
+        before = split_list(victim.env.get("NODE_IPS", "")) if victim is not None else ()
+        (back,) = SetEnv("Deployment", CENTRAL, "NODE_IPS", before).commands(view)
+        return f"{back} && {lines.rollout(view, 'resume', CENTRAL)}" if before else "nothing to undo"
+
+    def stage(self, view: ClusterView) -> Stage:
+        """How far the rollout is with its first ``number`` pods, the newcomer's among them."""
+        if (workload := view.workload(CENTRAL)) is None:
+            return Stage.OUTDATED
+        left = outdated = rollout_order.outdated(view, workload)
+        whole = sum(pod.active for pod in view.pods_of(CENTRAL)) >= workload.replicas
+        if not whole:  # these do not count: their ReplicaSet is about to make others of the old template
+            left += rollout_order.refused(view, workload)
+        if len(left) > self.total - self.number or (self.newcomer and self.newcomer in [pod.address for pod in left]):
+            return Stage.OUTDATED
+        if not whole:
+            return Stage.DELETED
+        return Stage.HELD if workload.paused or not outdated else Stage.GOES_ON
+
+    def satisfied(self, view: ClusterView) -> bool:
+        return self.stage(view) is Stage.HELD and self.pending(view) is None
+
+    def blocked(self, view: ClusterView) -> Problem | None:
+        if (workload := view.workload(CENTRAL)) is None:
+            return Problem(f"there is no deployment/{CENTRAL}", fatal=True)
+        if self.stage(view) is not Stage.OUTDATED:
+            return None
+        if problem := self._misplaced(view):
+            return problem
+        # Until its pod is deleted, the leaver is a member like the others. If it has just lost its files, it comes back
+        # as a new server, and then its pod must stay.
+        ignore = {self.newcomer, "" if self.last else self.leaver} - {""}
+        if not self.accept_stall and (found := health.all_problems(view, ignore=ignore)):
+            return Problem(found[0], why="a pod may only be restarted while all other servers are in order")
+        fresh = [p for p in view.pods_of(CENTRAL) if p.active and rollout_order.is_updated(p, workload)]
+        if waiting := [p for p in fresh if not p.ready and p.node is not None]:
+            return Problem(f"pod {waiting[0].name} is not Ready yet")
+        stay = (self._must_stay(view, workload, victim) for victim in rollout_order.next_victims(view, workload))
+        return next(filter(None, stay), None)
+
+    def _misplaced(self, view: ClusterView) -> Problem | None:
+        """Whether a member's new pod would not be made, find no node, or one where it can't start."""
+        (key, value), central, again = view.label, view.workload(CENTRAL), "then run the same command again"
+        pods, members = [pod for pod in view.pods_of(CENTRAL) if pod.active], health.all_member_hosts(view)
+        taken, placed = {pod.node for pod in pods if pod.ready}, view.labelled()
+        for node in view.nodes:
+            listed, labelled, member = node.address in view.node_ips, node in placed, node.address in members
+            if node.name in taken or self.leaver == node.address or self.last == node.name:
+                continue
+            label = f"kubectl label node {word(node.name)}"
+            if listed and member and not labelled and not is_reserved(key):
+                todo = f"{label} {word(f'{key}={value}')}, {again}"
+                return Problem(f"{node.name} has lost the label {key}", "a member's pod has no node", todo, fatal=True)
+            if labelled and not listed and not member and not is_reserved(key):
+                seen, todo = f"{node.name} has got the label {key}", f"{label} {word(f'{key}-')}, {again}"
+                return Problem(seen, "a member's pod can't start there", todo, fatal=True)
+            full = central is not None and len(pods) >= central.replicas
+            if listed and member and node.ready and full and all(pod.node not in (None, node.name) for pod in pods):
+                seen = f"{CENTRAL} has no replica left for {node.name}: {managers.changed(central)}"
+                todo = f"{Scale(CENTRAL, len(pods) + 1).commands(view)[0]}, {again}"
+                return Problem(seen, "a member has no pod", todo, fatal=True)
+        return None
+
+    def _must_stay(self, view: ClusterView, workload: Workload, victim: Pod) -> Problem | None:
+        """Why ``victim``, which the rollout may take next, must not go now."""
+        early = victim.node == self.last and self.number != self.total
+        if early and not rollout_order.goes_last(view, workload, self.last):
+            return Problem(
+                f"the pod on {self.last} would be deleted before the others",
+                why="its replacement has nowhere to go and the rollout would stop with the others on the old addresses",
+                todo=f"delete another {CENTRAL} pod than {victim.name} (kubectl delete pod -n {word(view.namespace)} "
+                "POD), wait until its successor is Ready, then run the same command again",
+            )
+        host, listed = victim.address, split_list(workload.env.get("NODE_IPS", ""))
+        if host is None or host not in health.all_member_hosts(view):  # a server that is restarting is still a member
+            return None
+        if self.newcomer not in ("", host) and not all(health.is_voter(view, db, self.newcomer) for db in DATABASES):
+            return Problem(  # it is not Ready, and such a pod goes first
+                f"the pod on {victim.node}, a member, would be replaced before the newcomer's",
+                why="members may only be restarted when the newcomer votes",
+                todo="wait until every member's pod is Ready",
+            )
+        if not self.accept_stall and (problem := needed(view, host)):
+            return problem
+        if host in listed or host == self.leaver:
+            return None
+        return Problem(
+            f"NODE_IPS of {CENTRAL} is {join_list(listed)}, without {host}, whose pod would be replaced now",
+            why=f"{managers.changed(workload)}, and the member's new pod would never start",
+            todo="find out what sets NODE_IPS and stop it; then run the same command again",
+            fatal=True,
+        )
+
+    def act(self, executor: Executor, view: ClusterView) -> None:
+        brake = central.min_ready_seconds if (central := view.workload(CENTRAL)) is not None and central.paused else 0
+        new = (pod for pod in view.pods_of(CENTRAL) if central is not None and rollout_order.is_updated(pod, central))
+        ready_for = min((view.at - pod.ready_since for pod in new if pod.ready_since), default=brake)
+        if self.stage(view) is Stage.OUTDATED and (left := brake - max(0.0, ready_for)) > 0:  # a node's clock may err
+            with suppress(WaitTimeout):  # while it is held: once let go, it takes its pod whoever is lost meanwhile
+                executor.wait(lambda: self.tend(executor, executor.view()), left, "minReadySeconds to pass")
+            executor.wait(lambda: self.blocked(executor.view()) is None, SETTLE, "all other servers to be in order")
+            view = executor.view()
+        if (stage := self.stage(view)) in ROLLED:
+            executor.pause(CENTRAL)  # whatever an old look shows
+            return
+        workload, victim = view.workload(CENTRAL), _next_victim(view)
+        if stage is Stage.OUTDATED:
+            if workload is not None and victim is not None and rollout_order.must_be_chosen(view, workload, victim):
+                # Otherwise chance may take another pod, which may be a leader's by then.
+                executor.annotate_pod(victim.name, rollout_order.DELETION_COST, str(rollout_order.GO_COST))
+            hand_over(executor, victim.node if victim is not None and victim.ready else None, self.apart)
+            # Handing over takes seconds, in which another member may have been lost: look again.
+            executor.wait(lambda: self.blocked(executor.view()) is None, SETTLE, "all other servers to be in order")
+            if self.stage(executor.view()) is Stage.HELD:
+                return  # somebody has put NODE_IPS back; a later step reports it
+
+        def replaced() -> bool:
+            now = executor.view()
+            if not (done := self.stage(now) in ROLLED):
+                self.tend(executor, now)
+            return done
+
+        try:
+            now = executor.view().workload(CENTRAL)
+            if now is not None and now.paused:  # otherwise somebody else has let it go meanwhile
+                executor.resume(CENTRAL)
+            executor.wait(replaced, SETTLE, "the rollout to replace one pod")
+        finally:
+            # Also on a timeout and on Ctrl-C: otherwise the rollout would go on to the next member.
+            hold(executor, view)
+
+    def pending(self, view: ClusterView) -> str | None:
+        if (workload := view.workload(CENTRAL)) is None:
+            return f"there is no deployment/{CENTRAL}"
+        pods = [pod for pod in view.pods_of(CENTRAL) if pod.active]
+        if len(pods) < workload.replicas:
+            return "a pod has no replacement yet"
+        fresh = [pod for pod in pods if rollout_order.is_updated(pod, workload)]
+        unready = [pod for pod in fresh if not pod.ready]
+        # Once the leaver's pod is gone its replacement has nowhere to go and stays Pending, or never starts on a node
+        # that still has the label: that is as it should be.
+        own = [pod for pod in pods if pod.address == self.leaver]
+        out = [pod for pod in own if self.leaver not in split_list(pod.env.get("NODE_IPS", ""))]
+        left = bool(self.leaver) and out == own
+        if left and (homeless := next((pod for pod in unready if pod.node is None or pod in out), None)) is not None:
+            unready.remove(homeless)
+        if unready:
+            restarts = unready[0].restarts
+            return f"pod {unready[0].name} is not Ready" + (f" ({restarts} restarts)" if restarts else "")
+        if missing := [str(db) for db in DATABASES if self.newcomer and not health.is_voter(view, db, self.newcomer)]:
+            return f"{self.newcomer} is not a caught-up voter in {' and '.join(missing)}"
+        if found := health.all_problems(view, ignore=(self.leaver,) if left else ()):
+            return found[0]
+        return KeepTogether(*self.apart).pending(view) if self.apart else None
+
+    def tend(self, executor: Executor, view: ClusterView) -> None:
+        """The pod's restart is an election for what it led: its outcome can part the two that may not be parted."""
+        if problem := self._misplaced(view):
+            raise StepFailed(problem.seen, why=problem.why, todo=problem.todo)
+        if self.apart:
+            KeepTogether(*self.apart).tend(executor, view)
+
+    def impact(self, forecast: Forecast) -> Impact:
+        if self.newcomer:  # while it joins, it counts in the configuration before it carries anything
+            joined = forecast.added(self.newcomer)
+            return Impact(joined.down(self.newcomer), joined)
+        if self.leaver and self.number == self.total:
+            gone = forecast.down(self.leaver)
+            return Impact(gone, gone)
+        kept = tuple(host for host in forecast.nb.members if host != self.leaver)
+        return Impact(forecast.worst_restart(kept), forecast)
+
+
+@dataclass(frozen=True)
+class ScaleIn(Scale):
+    """Scale down, once it is seen that no live member's pod would be the one to go.
+
+    Refuses in the middle of a rollout if the bigger ReplicaSet has only healthy pods: it is the one that shrinks, with
+    the wrong pod's server in it.
+    """
+
+    done = "{0.workload} has {0.replicas} replicas, and no member's pod has gone"
+    ends_itself = False
+    call = "scale_in {0.replicas}"
+    changed = "REMOVE-ORDER"
+
+    def commands(self, view: ClusterView) -> tuple[str, ...]:
+        """As typed, it waits until no more pods are NotReady than go: any of these may be the one."""
+        (scale,) = super().commands(view)
+        asked = f"kubectl get deployment {word(self.workload)} -n {word(view.namespace)}"
+        ready = f"$({asked} -o 'jsonpath={{.status.readyReplicas}}')"
+        return (f'until [ "{ready}" = {self.replicas} ]; do sleep 5; done; {scale}',)
+
+    def blocked(self, view: ClusterView) -> Problem | None:
+        if (workload := view.workload(self.workload)) is None:
+            return Problem(f"there is no deployment/{self.workload}", fatal=True)
+        live = {host for database in DATABASES for host in health.live_hosts(view, database)}
+        for pod in rollout_order.scale_in_victims(view, workload) if self.replicas < workload.replicas else ():
+            if pod.address in live:
+                return Problem(
+                    f"scaling would delete pod {pod.name} on {pod.node}",
+                    why="its server is a live member",
+                    todo="do not scale the Deployment manually",
+                )
+        return None
+
+    def pending(self, view: ClusterView) -> str | None:
+        """A rollout that goes on takes the pod that is on its way out for the next one to replace."""
+        there = sum(pod.active for pod in view.pods_of(self.workload))
+        return f"pods of {self.workload}: {there}, not {self.replicas} yet" if there > self.replicas else None
+
+
+@dataclass(frozen=True)
+class MakeRoom(Scale):
+    """Scale in by one where the rollout can't go on: a pod of the new template has no node, for it replaced the one of
+    ``leaver`` too early. An outdated pod goes, and the homeless one takes its node: one pod is rolled.
+
+    That is what Kubernetes does with a Deployment that is scaled in the middle of a rollout. It
+    is allowed only while all others are in order and the majority can spare that member.
+    """
+
+    leaver: str
+    deadline: ClassVar[float] = 600.0
+    loads = True
+    heading = "scale {0.workload} to {0.replicas}, which rolls a pod"
+    done = "{0.workload} has {0.replicas} replicas, all of them Ready, and every server is a caught-up voter"
+    phase = Phase.ROLL
+
+    def blocked(self, view: ClusterView) -> Problem | None:
+        if (workload := view.workload(self.workload)) is None:
+            return Problem(f"there is no deployment/{self.workload}", fatal=True)
+        if found := health.all_problems(view, ignore=(self.leaver,)):
+            return Problem(found[0], why="a pod may only be restarted while all other servers are in order")
+        stay = (needed(view, pod.address) for pod in rollout_order.scale_in_victims(view, workload) if pod.address)
+        return next(filter(None, stay), None)
+
+    def act(self, executor: Executor, view: ClusterView) -> None:
+        workload = view.workload(self.workload)
+        victims = rollout_order.scale_in_victims(view, workload) if workload is not None else ()
+        if node := next((pod.node for pod in victims if pod.node), None):
+            hand_over(executor, node)
+            # Handing over takes seconds in which another member may have been lost: look again.
+            executor.wait(lambda: self.blocked(executor.view()) is None, SETTLE, "all other servers to be in order")
+        executor.scale(self.workload, self.replicas)
+
+    def pending(self, view: ClusterView) -> str | None:
+        if not self.satisfied(view):
+            return f"{self.workload} is not scaled yet"
+        pods = [pod for pod in view.pods_of(CENTRAL) if pod.active]
+        if len(pods) != self.replicas:
+            return f"pods of {CENTRAL}: {len(pods)}, not {self.replicas} yet"
+        if unready := next((pod for pod in pods if not pod.ready), None):
+            return f"pod {unready.name} is not Ready"
+        return next(iter(health.all_problems(view, ignore=(self.leaver,))), None)
+
+    def impact(self, forecast: Forecast) -> Impact:
+        kept = tuple(host for host in forecast.nb.members if host != self.leaver)
+        return Impact(forecast.worst_restart(kept), forecast)

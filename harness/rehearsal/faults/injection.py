@@ -1,0 +1,489 @@
+"""Injects the faults of a case at their places: an executor between the runner and the lab.
+
+The runner does not know of it. It is told which step is running, sees every change on its way to the lab, and does what
+the case says: faults of nodes by the lab, faults of the operator by dropping or delaying answers, and the actions of
+second operators and automation.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from contextlib import suppress
+from dataclasses import replace
+from functools import partial
+from typing import NoReturn, TypeVar
+
+from harness.cluster import DATABASES, ClusterView, Database
+from harness.cluster.faults import ENDS, LATENT, Fault, FaultKind, FaultPlan, TimedFault
+from harness.cluster.health import member_hosts
+from harness.cluster.recording import Kind
+from harness.errors import BadInput, Inconclusive, StepFailed
+from harness.executor import LabExecutor, WaitTimeout
+from harness.executors.base import ROLLING, is_rolling
+from harness.invariants.actions import CHANGES
+from harness.procedures.plan import is_guarded
+from harness.procedures.request import Wanted, make
+from harness.rehearsal.case import Case, PlannedFault, Position
+from harness.rehearsal.faults import catalogue as fault_catalogue
+from harness.rehearsal.faults import partial_heal, second_operator
+from harness.rehearsal.faults.catalogue import NamedFault, OperatorFault, other_end, resolve
+from harness.rehearsal.faults.context import FaultContext, fault_context
+from harness.rehearsal.faults.second_operator import SecondOperator
+from harness.rehearsal.step_contracts import StepContracts
+from harness.rehearsal.timeline import Timeline
+from harness.runner import Progress
+from harness.runner.executor_wrapper import Action, ExecutorWrapper
+from harness.runner.session import Observer, OperatorDied, Session
+
+EXECS = (
+    *("kick", "move_leadership", "remove_directory", "set_aside", "found_cluster", "restore", "reset_agents"),
+    "remove_chassis",
+)
+"""Changes that are commands in a pod or on a node."""
+
+AT_ONCE = (
+    *(OperatorFault.RESET, OperatorFault.HELM, OperatorFault.REINSTALL),
+    *(OperatorFault.TEMPLATE, OperatorFault.HOLDS, OperatorFault.LETS_GO),
+)
+"""Automation, and people, who do all they do at once."""
+
+SESSION_LOST_FOR = 600.0
+STALE_LOOKS = 3
+SLOW_ANSWER, SLOW_FOR = 15.0, 120.0
+CLOCK_AHEAD = 3600.0
+AUTOMATION_KICKS_FOR = 60.0
+"""Cluster seconds for which automation goes on kicking servers that it does not know."""
+
+T = TypeVar("T")
+Comes = Callable[[PlannedFault], bool]
+"""Whether a fault comes now."""
+Choose = Callable[[str, int], int]
+"""Draws a number below the given one for the choice of this name."""
+
+
+class NoEffect(BaseException):
+    """No fault has changed anything, and none can any more: the rest is the run without faults. Not to be caught by a
+    step, like :class:`harness.runner.session.OperatorDied`."""
+
+
+class InjectedFault:
+    """A fault that was injected, and whether it had an effect: at once, or later for one such as a full disk."""
+
+    def __init__(self, lab: LabExecutor, hit: PlannedFault, moment: FaultContext) -> None:
+        self.hit = hit
+        self.moment = moment
+        self.changed = False
+        self._lab = lab
+        trouble = fault_catalogue.named(hit.trouble)
+        delay = max((after for after, kind in trouble.faults if kind is FaultKind.NODE_DOWN), default=0.0)
+        self._harmless_until = lab.now() + delay
+        self._waiting: list[tuple[Fault, int]] = []
+
+    def inject(self, fault: Fault) -> None:
+        """Inject ``fault``, and remember whether it changes anything."""
+        if fault.kind in LATENT:
+            self._waiting.append((fault, self._lab.felt(fault)))
+            self._lab.inject(fault)
+        else:
+            self.changed |= self._lab.inject(fault)
+
+    def look(self) -> None:
+        """Until its power goes, a disk that forgets does no harm; by then fewer members may run."""
+        if self._lab.now() < self._harmless_until:
+            running = min(self.moment.running, fault_context(self._lab.view(), "").running)
+            self.moment = replace(self.moment, running=running)
+
+    @property
+    def has_no_effect(self) -> bool:
+        """Whether it has had no effect and can't have one any more. For faults of the operator only the end of the run
+        tells."""
+        hands = fault_catalogue.named(self.hit.trouble).hands
+        return not (self.changed or self._waiting) and (hands is None or hands in AT_ONCE)
+
+    def had_effect(self) -> bool:
+        return self.changed or any(self._lab.felt(fault) > before for fault, before in self._waiting)
+
+
+class FaultInjector(ExecutorWrapper):
+    """Injects the faults of ``case`` into ``lab``. ``observer`` hears what is excused by them, and judges what others
+    do. ``affected_nodes`` are the names of the nodes that faults have hit, and ``left`` the nodes that were left broken
+    in the end. ``reached`` is called wherever faults may come, before they do.
+
+    Raises :class:`BadInput` if the lab can't do one of the faults.
+    """
+
+    def __init__(
+        self,
+        lab: LabExecutor,
+        observer: Observer,
+        timeline: Timeline,
+        case: Case,
+        reached: Callable[[Comes], None] | None = None,
+    ) -> None:
+        super().__init__(lab)
+        self._lab = lab
+        self._observer = observer
+        self._world = observer.monitor.world
+        self._timeline = timeline
+        self.monitor = StepContracts()
+        self._case = case
+        self._hits = list(case.hits)
+        self._reached = reached
+        self._before_all = second_operator.Before(lab.view())
+        self._step = 0
+        self._over = False
+        self._changed = False
+        self._dead = False
+        self._answer_is_lost: tuple[str, ...] = ()
+        self._loses_answer: InjectedFault | None = None
+        self._stale: list[ClusterView] = []
+        self._shows_old_looks: InjectedFault | None = None
+        self._lasting: dict[OperatorFault, tuple[InjectedFault, float]] = {}
+        """A lost lock, slow answers and a clock that is ahead, each with its beginning."""
+        self._let_go = False
+        self._before: ClusterView | None = None
+        self._earlier: ClusterView | None = None
+        self._awaited: list[PlannedFault] = []
+        self._second_operators: list[tuple[InjectedFault, SecondOperator, str]] = []
+        self._kicks_until = -1.0
+        self._kicks_strangers: InjectedFault | None = None
+        self._injected: list[InjectedFault] = []
+        self.affected_nodes: dict[str, None] = {}
+        self.left: tuple[str, ...] = ()
+        self._broken: dict[str, None] = {}
+        self._ended = False
+        self._until = 0.0
+        for hit in case.hits:
+            missing = sorted(kind.value for kind in fault_catalogue.named(hit.trouble).kinds - lab.faults)
+            if missing:
+                todo = "choose another fault, or --backend sim"
+                raise BadInput(f"{lab.name} can't do {', '.join(missing)} here", todo=todo)
+        for kind in dict.fromkeys(trouble.prepares for trouble in fault_catalogue.FAULTS.values()):
+            if kind is not None and kind in lab.faults:
+                lab.inject(Fault(kind, tuple(node.name for node in self._before_all.view.nodes)))
+
+    @property
+    def effects(self) -> list[bool]:
+        """For each fault that came, whether it had an effect."""
+        return [injected.had_effect() for injected in self._injected]
+
+    @property
+    def moments(self) -> tuple[FaultContext, ...]:
+        """The state of the cluster when each fault came."""
+        return tuple(injected.moment for injected in self._injected)
+
+    def watch(self, progress: Progress) -> None:
+        """Hear of the runner's progress."""
+        self._timeline.told(progress)
+        for injected in self._injected:
+            injected.look()
+        if progress.kind == "started":
+            self._step, self._changed, self._over = progress.number, False, False
+            self.monitor.begins(progress.step)
+            self._earlier, self._before = self._before, self._lab.view()
+            self._fire(Position.BEFORE)
+            if self._injected and self._calm and not any(injected.had_effect() for injected in self._injected):
+                self._end_without_effect()
+            self._expect_election(getattr(progress.step, "database", None))
+        elif progress.kind in ("done", "skipped"):
+            if progress.kind == "done":
+                self.monitor.done(self._lab.view())
+            self._over = progress.number == progress.total
+            self._fire(Position.AFTER)
+
+    def become(self, case: Case) -> None:
+        """Go on with the faults of ``case``. None has come until now."""
+        self._case, self._hits, self._reached = case, list(case.hits), None
+
+    def revive(self) -> None:
+        """Let an operator begin again: with a fresh view, and with all answers. Faults that have not come by now never
+        will."""
+        if self._reached is not None:
+            self._reached(lambda _hit: True)
+        self._dead = False
+        self._answer_is_lost = ()
+        self._stale.clear()
+        self._lasting.clear()
+        self._hits.clear()
+        self._awaited.clear()
+
+    def heal(self, choose: Choose) -> None:
+        """End all faults of networks, machines and disks. If the case heals only a core, ``choose`` draws it once, and
+        the other nodes stay broken."""
+        if self._case.core and self._ended:
+            return
+        self._ended = True
+        done = [fault for _, fault, _ in self._lab.fired()]
+        if self._case.core and self._broken:
+            # Draw the nodes that stay broken.
+            may = partial_heal.spare_sets(self._lab.view(), [*self._broken])
+            self.left = may[choose(partial_heal.CHOICE, len(may))]
+            words = f"left broken: {', '.join(self.left)}" if self.left else "all that is broken is mended"
+            self._timeline.happened(self._lab.now(), words, Kind.FAULT)
+        ends = [Fault(FaultKind.HEAL)]
+        for name in self.affected_nodes:
+            if name not in self.left:
+                ends += [Fault(kind, (name,)) for kind in ENDS if kind is not FaultKind.HEAL]
+        for fault in (*ends, *partial_heal.cuts_to_restore(done, self.left)):
+            if fault.kind in self._lab.faults:
+                self._lab.inject(fault)
+
+    def await_others(self, seconds: float) -> None:
+        """Let second operators go on until they are done or give up, for at most ``seconds`` of cluster time."""
+        with suppress(WaitTimeout):
+            self.wait(
+                lambda: all(one.over for _, one, _ in self._second_operators), seconds, "the second operator to be done"
+            )
+
+    def stop_others(self) -> None:
+        """Stop second operators and automation."""
+        for _, operator, _ in self._second_operators:
+            operator.stop()
+
+    # -- what passes through ------------------------------------------------------------------------------------
+
+    def perform(self, action: Action[T]) -> T:
+        if self._dead:
+            raise OperatorDied
+        holds = self._let_go and action.what == "pause"
+        self._let_go = action.what == "resume" or (self._let_go and not holds)
+        if OperatorFault.LOCK in self._lasting and not holds:
+            self._lasting[OperatorFault.LOCK][0].changed = True
+            raise StepFailed("this run has lost its lock", todo="run the same command again")
+        if not self._changed:
+            self.monitor.acts(self._lab.view())
+        self.monitor.sent.append(str(action))
+        answer = action.on(self._lab)
+        first, self._changed = not self._changed, True
+        if first:
+            self._fire(Position.DURING)
+        if action.what in self._answer_is_lost:
+            self._answer_is_lost = ()
+            if self._loses_answer is not None:
+                self._loses_answer.changed = True
+            raise Inconclusive("no answer came", why="whether the change took effect is not known")
+        return answer
+
+    def view(self) -> ClusterView:
+        if self._dead:
+            raise OperatorDied
+        view = self._lab.view()
+        self._timeline.observe(view)
+        if self._lasting:
+            view = self._hampered(view)
+        if not self._stale:
+            return view
+        if self._shows_old_looks is not None:
+            self._shows_old_looks.changed = True
+        return self._stale.pop()
+
+    def _hampered(self, view: ClusterView) -> ClusterView:
+        """``view`` as it arrives: late, or with the times of a clock that is ahead."""
+        slow, since = self._lasting.get(OperatorFault.SLOW, (None, 0.0))
+        if slow is not None and view.at < since + SLOW_FOR:
+            slow.changed = True
+            self._lab.sleep(ROLLING if is_rolling(view.workloads, view.pods) else SLOW_ANSWER)
+        clock, since = self._lasting.get(OperatorFault.CLOCK, (None, 0.0))
+        if clock is None:
+            return view
+
+        def ahead(at: float | None) -> float | None:
+            return at + CLOCK_AHEAD if at is not None and at > since else at
+
+        pods = tuple(replace(pod, created=ahead(pod.created), ready_since=ahead(pod.ready_since)) for pod in view.pods)
+        clock.changed |= pods != view.pods
+        return replace(view, pods=pods)
+
+    def wait(self, condition: Callable[[], T | None], timeout: float, reason: str) -> T:
+        def looked() -> T | None:
+            if self._dead:
+                raise OperatorDied
+            self._others()
+            self._timeline.observe(self._lab.view())
+            return condition()
+
+        return self._lab.wait(looked, timeout, reason)
+
+    def _others(self) -> None:
+        """Give second operators and automation their turn."""
+        for injected, operator, leaver in self._second_operators:
+            self._turn(injected, operator, leaver)
+        if self._kicks_strangers is not None and self._lab.now() <= self._kicks_until:
+            self._kick(self._kicks_strangers)
+
+    # -- troubles -----------------------------------------------------------------------------------------------
+
+    def _due(self, position: Position) -> list[PlannedFault]:
+        """Take out the faults that come now."""
+
+        def comes(hit: PlannedFault) -> bool:
+            return hit.step == self._step and hit.position is position
+
+        if self._reached is not None:
+            self._reached(comes)
+        due = [hit for hit in self._hits if comes(hit)]
+        self._hits = [hit for hit in self._hits if hit not in due]
+        return due
+
+    def _fire(self, position: Position) -> None:
+        due = self._due(position)
+        for hit in due:
+            self._begin(hit)
+        if due and not (self._hits or self._awaited) and all(injected.has_no_effect for injected in self._injected):
+            self._end_without_effect()
+
+    @property
+    def _calm(self) -> bool:
+        """Whether no fault is active or still to come."""
+        to_come = self._hits or self._awaited or self._stale or self._answer_is_lost or self._dead or self._lasting
+        now = self._lab.now()
+        return (
+            not to_come
+            and now > max(self._until, self._kicks_until)
+            and all(c.over for _, c, _ in self._second_operators)
+        )
+
+    def _end_without_effect(self) -> NoReturn:
+        self._timeline.happened(self._lab.now(), "nothing is changed by the fault: the rest is the undisturbed run")
+        raise NoEffect
+
+    def _begin(self, hit: PlannedFault) -> None:
+        trouble, node = fault_catalogue.named(hit.trouble), self._node_of(hit)
+        injected = InjectedFault(self._lab, hit, fault_context(self._lab.view(), node, over=self._over))
+        self._injected.append(injected)
+        self._until = max(self._until, self._lab.now() + trouble.lasts)
+        if trouble.hands is None:
+            self._to_node(trouble, injected, node)
+        else:
+            self._timeline.happened(self._lab.now(), f"operator: {trouble.words}", Kind.HANDS)
+            self._to_operator(injected, trouble.hands)
+
+    def _node_of(self, hit: PlannedFault) -> str:
+        """The node that the fault would hit now; "" if nobody has that role, or if it is the operator's."""
+        return resolve(hit.node, self._lab.view(), leaver=self._case.leaver, newcomer=self._case.newcomer)
+
+    def _expect_election(self, database: Database | None) -> None:
+        """Arm the faults that are to come at the next election of this step's database, which may happen in a later
+        step; of any database if the step is about none. After the run no such fault comes any more."""
+        for hit in self._due(Position.ELECTED):
+            self._awaited.append(hit)
+            databases = (database,) if database is not None else DATABASES
+            node = self._node_of(hit)
+            self._lab.at_next_election(databases, (node,) if node else (), partial(self._elected, hit))
+
+    def _elected(self, hit: PlannedFault) -> None:
+        if hit in self._awaited:
+            self._awaited.remove(hit)
+            self._begin(hit)
+
+    def _to_node(self, trouble: NamedFault, injected: InjectedFault, node: str) -> None:
+        if not node:
+            self._timeline.happened(
+                self._lab.now(), f"nobody is {injected.hit.node} now: {trouble.name} befalls nobody"
+            )
+            return
+        ends: tuple[str, ...] = (node,)
+        if FaultKind.BRIDGE in trouble.kinds:
+            ends = (node, other_end(node, self._lab.view()))
+            if not ends[1]:
+                return
+        self.affected_nodes.update(dict.fromkeys(ends))
+        self._world.forgiven |= {one.address for one in self._lab.view().nodes if one.name in ends}
+        if partial_heal.is_lasting(trouble.kinds):
+            self._broken.update(dict.fromkeys(ends))
+        self._timeline.happened(self._lab.now(), f"{' and '.join(ends)}: {trouble.words}", Kind.FAULT)
+        for after, kind in trouble.faults:
+            fault = Fault(kind, () if kind is FaultKind.HEAL else ends)
+            if kind is FaultKind.PARTITION and not after:
+                # The nodes that are cut off already are cut off again, so that all are on one side.
+                cuts = [one for _, one, _ in self._lab.fired() if one.kind in (kind, FaultKind.HEAL)]
+                apart = cuts[-1].nodes if cuts and cuts[-1].kind is kind else ()
+                fault = Fault(kind, tuple(dict.fromkeys((*apart, node))))
+            if kind in ENDS and self._case.core:
+                continue  # a case that heals only a core does so at the end
+            if after:
+                self._lab.arm(FaultPlan((TimedFault(after, fault),)))
+            else:
+                injected.inject(fault)
+
+    def _to_operator(self, injected: InjectedFault, hands: OperatorFault) -> None:
+        match hands:
+            case OperatorFault.PAUSES:
+                injected.changed = True
+                # Let time pass without this operator; second operators and automation go on.
+                until = self._lab.now() + SESSION_LOST_FOR
+                while self._second_operators and self._lab.now() < until:
+                    self._lab.sleep(1.0)
+                    self._others()
+                self._lab.sleep(max(0.0, until - self._lab.now()))
+            case OperatorFault.LOST_ANSWER | OperatorFault.LOST_EXEC:
+                self._loses_answer = injected
+                self._answer_is_lost = CHANGES if hands is OperatorFault.LOST_ANSWER else EXECS
+            case OperatorFault.STALE:
+                old = self._earlier or self._before
+                self._shows_old_looks = injected
+                self._stale = [old] * STALE_LOOKS if old is not None else []
+            case OperatorFault.SECOND | OperatorFault.OTHER:
+                self._second(injected, hands)
+            case OperatorFault.KICKS:
+                self._kicks_strangers, self._kicks_until = injected, self._lab.now() + AUTOMATION_KICKS_FOR
+                self._kick(injected)
+            case OperatorFault.RESET:
+                self._put_back(injected, self._before_all.put_back_node_ips)
+            case OperatorFault.HELM:
+                self._put_back(injected, self._before_all.put_back_chart)
+            case OperatorFault.REINSTALL:
+                self._put_back(injected, self._before_all.put_back_all)
+            case OperatorFault.TEMPLATE:
+                if second_operator.change_template(self._lab):
+                    self._world.excuse(self._lab.now())
+                injected.changed = True
+            case OperatorFault.HOLDS:
+                injected.changed = second_operator.hold(self._lab, held=True)
+            case OperatorFault.LETS_GO:
+                self._put_back(injected, partial(second_operator.hold, held=False))
+            case OperatorFault.LOCK | OperatorFault.SLOW | OperatorFault.CLOCK:
+                if is_guarded(self._case.wanted.procedure):  # Runbooks and scripts do not use that executor.
+                    self._lasting[hands] = injected, self._lab.now()
+            case OperatorFault.DIES:
+                injected.changed = self._dead = True
+                raise OperatorDied
+
+    def _put_back(self, injected: InjectedFault, act: Callable[[LabExecutor], bool]) -> None:
+        injected.changed = act(self._lab)
+        if injected.changed:
+            self._world.excuse(self._lab.now())  # a rollout that no operator steers any more
+
+    def _kick(self, injected: InjectedFault) -> None:
+        if self._before_all.kick_strangers(Session(self._lab, self._observer, "automation")):
+            injected.changed = True
+            self._timeline.happened(self._lab.now(), "automation kicks who is not in its list", Kind.HANDS)
+            self._world.excuse(self._lab.now())
+
+    def _second(self, injected: InjectedFault, hands: OperatorFault) -> None:
+        wanted, leaver = self._case.wanted, ""
+        if hands is OperatorFault.OTHER:
+            about, view = (wanted.node, wanted.spare), self._before_all.view
+            wanted = Wanted("guarded", "remove", second_operator.bystander(view, about))
+            leaver = node.address if (node := view.node(wanted.node)) is not None else ""
+
+        def tell(words: str) -> None:
+            self._timeline.happened(self._lab.now(), f"the second operator: {words}", Kind.HANDS)
+
+        lab = Session(self._lab, self._observer, "the second operator")
+        operator = SecondOperator(lab, lambda: make(wanted, self._lab.view(), self._lab.files), tell)
+        self._second_operators.append((injected, operator, leaver))
+        self._turn(injected, operator, leaver)
+
+    def _turn(self, injected: InjectedFault, operator: SecondOperator, leaver: str) -> None:
+        operator.turn()
+        injected.changed |= operator.changed
+        if leaver and (operator.done or (operator.over and self._is_out(leaver))):
+            self._world.taken_out.add(leaver)
+
+    def _is_out(self, address: str) -> bool:
+        """Whether a member is gone altogether. An operator that stopped before the last step may have removed it all
+        the same."""
+        view = self._lab.view()
+        hosts = [member_hosts(view, database) for database in DATABASES]
+        return all(hosts) and not any(address in known for known in (view.node_ips, *hosts))

@@ -1,0 +1,219 @@
+"""The receipt of a rehearsal: which plan was tried with what, and how it ended, for a gate to read later."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Mapping, Sequence
+from dataclasses import asdict, dataclass
+from typing import Any
+
+from harness import __version__
+from harness.cluster.spec import ClusterSpec
+from harness.errors import BadInput
+from harness.procedures.plan import Plan
+from harness.rehearsal.case import Case
+from harness.rehearsal.determinism import DeterminismCheck
+from harness.rehearsal.faults.catalogue import FAULTS
+from harness.rehearsal.single_run import Verdict
+from harness.rehearsal.statistics import Tally
+
+KIND = "RehearsalReceipt"
+FORMAT = 2
+"""Rises when a field changes its meaning."""
+AGAIN = "rehearse the plan again with --report DIR"
+
+LESS, FIRST_ROUND, ALL = "less", "first-round", "all"
+"""How much was tried. The first round has each kind of fault at each step."""
+EXTENTS = (LESS, FIRST_ROUND, ALL)
+SPOKEN = {FIRST_ROUND: "each kind of fault at each step", ALL: "everything"}
+
+
+def extent_of(tried: int, cells: int, stopped: str) -> str:
+    """One of :data:`EXTENTS`. ``tried`` of the ``cells`` of the step x fault matrix were; ``stopped`` says why not
+    everything was."""
+    return ALL if not stopped else FIRST_ROUND if 0 < cells <= tried else LESS
+
+
+@dataclass(frozen=True, slots=True)
+class Receipt:
+    """``digest`` names the plan, ``faults`` are the chosen ones, ``tried`` is one of :data:`EXTENTS`, ``source`` is
+    where the receipt was read; ``fields`` is all of it."""
+
+    digest: str
+    verdict: str
+    partial: str
+    faults: tuple[str, ...]
+    tried: str
+    source: str
+    fields: Mapping[str, Any]
+
+    @property
+    def omitted_faults(self) -> tuple[str, ...]:
+        """The fault types that the rehearsal did not select."""
+        return tuple(name for name in FAULTS if name not in self.faults)
+
+    def lacks(self, least: str = ALL, *, every_fault: bool = False) -> str:
+        """Return why the receipt is not sufficient, or "" if the rehearsal passed and covers ``least``.
+
+        ``least`` is one of :data:`EXTENTS`. It refers to the selected fault types, unless ``every_fault`` is set.
+        """
+        if self.verdict != "passed":
+            return "the rehearsal has not passed"
+        if EXTENTS.index(self.tried) < EXTENTS.index(least):
+            return f"not {SPOKEN[least]} was tried ({self.partial})"
+        if every_fault and self.omitted_faults:
+            return f"--at-least {least} requires all {len(FAULTS)} fault types"
+        return ""
+
+
+def document(
+    case: Case,
+    digest: str,
+    tally: Tally,
+    total: int,
+    cells: int,
+    stopped: str,
+    faults: Sequence[str],
+    backend: str = "sim",
+    schedules: int = 1,
+    pairs: str = "",
+    again: DeterminismCheck | None = None,
+) -> dict[str, Any]:
+    """The receipt as plain data. ``total`` runs and ``cells`` there are; ``stopped`` says why not all were tried;
+    ``faults`` are the names of the chosen ones, ``pairs`` (covering or all) of them in place of single ones, each plan
+    under ``schedules``; ``again`` is what came of runs that were made once more.
+    """
+    again = again if again is not None else DeterminismCheck()
+    wanted = case.wanted
+    return {
+        "kind": KIND,
+        "format": FORMAT,
+        "ovnswap": __version__,
+        "planDigest": digest,
+        "procedure": wanted.procedure,
+        "verb": wanted.verb,
+        "nodes": [name for name in (wanted.node, wanted.spare) if name],
+        "versions": asdict(case.spec.versions),
+        "backend": backend,
+        "lab": lab(case.spec),
+        "seed": case.seed,
+        "faults": list(faults),
+        "faultPlans": pairs + " pairs" if pairs else "single faults",
+        "schedules": schedules,
+        "again": again_data(again),
+        "runs": tally.runs,
+        "runsThereAre": total,
+        "coverage": {"cellsTried": len(tally.tried), "cells": cells},
+        "partial": stopped or None,
+        "verdict": verdict(tally, again, stopped, cells),
+        "tried": extent_of(len(tally.tried), cells, stopped),
+        "ends": {verdict.value: tally.verdicts[verdict] for verdict in Verdict},
+        "failuresByInvariant": dict(sorted(tally.by_invariant.items())),
+        "worst": worst_data(tally),
+    }
+
+
+def verdict(tally: Tally, again: DeterminismCheck, stopped: str, cells: int = 0) -> str:
+    """``failed`` if any run ended badly or was another one when it was made again, ``nothing`` if no run's fault had an
+    effect or somebody has interrupted it before the first round was over, else ``passed``."""
+    if tally.bad or again.differing:
+        return "failed"
+    cut = stopped.startswith("interrupted") and extent_of(len(tally.tried), cells, stopped) == LESS
+    return "passed" if tally.effective and not cut else "nothing"
+
+
+def again_data(again: DeterminismCheck) -> dict[str, Any]:
+    """How many runs were chosen to be made once more, were made, were alike; ``deterministic`` unless one was not."""
+    return {
+        "chosen": again.chosen,
+        "run": again.run,
+        "alike": again.alike,
+        "deterministic": not again.differing,
+        "differing": [
+            {"faults": [str(hit) for hit in one.case.hits], "tape": str(one.case.source)} for one in again.differing
+        ],
+    }
+
+
+def lab(spec: ClusterSpec) -> dict[str, Any]:
+    """The cluster that it was tried on; database files by their SHA-256."""
+    return {
+        "members": spec.members,
+        "spares": spec.spares,
+        "nodes": [{"name": name, "address": address} for name, address in spec.nodes],
+        "down": list(spec.down),
+        **({"deleted": list(spec.deleted)} if spec.deleted else {}),
+        **({"begin": [f"{fault}@{node}" for fault, node in spec.begin]} if spec.begin else {}),
+        **({"versionCompatibility": spec.version_compatibility} if spec.version_compatibility else {}),
+        "electionTimerMs": spec.election_timer_ms,
+        "databaseFiles": [{"database": one.database.value, "sha256": one.digest} for one in spec.files],
+    }
+
+
+def worst_data(tally: Tally) -> dict[str, Any]:
+    """Each worst figure in cluster seconds, with the faults of the run that had it."""
+    return {
+        name: {"seconds": worst.seconds, "faults": [str(hit) for hit in worst.case.hits]}
+        for name, worst in tally.worst.items()
+    }
+
+
+def load(text: str, source: str) -> Receipt:
+    """Read a receipt; ``source`` names it in errors. Raises :class:`BadInput` if it is none, or of another format."""
+    try:
+        data = json.loads(text)
+    except (ValueError, RecursionError):
+        data = None
+    if not isinstance(data, dict) or data.get("kind") != KIND:
+        raise BadInput(f"{source} is not a receipt of a rehearsal", todo=AGAIN)
+    if data.get("format") != FORMAT:
+        raise BadInput(f"{source} has format {data.get('format')!r}; this ovnswap reads {FORMAT}", todo=AGAIN)
+    digest, verdict, partial = data.get("planDigest"), data.get("verdict"), data.get("partial")
+    known = verdict in ("passed", "failed", "nothing")
+    faults = data.get("faults")
+    if not isinstance(digest, str) or not known or not (partial is None or isinstance(partial, str)):
+        raise BadInput(f"{source} is not a whole receipt: planDigest, verdict or partial is wrong", todo=AGAIN)
+    if not isinstance(faults, list) or not all(isinstance(name, str) for name in faults):
+        raise BadInput(f"{source} is not a whole receipt: it does not say which faults were chosen", todo=AGAIN)
+    coverage = data.get("coverage")
+    counts = [coverage.get(name) for name in ("cellsTried", "cells")] if isinstance(coverage, dict) else []
+    tried, cells = counts if all(isinstance(count, int) for count in counts) and counts else (0, 0)
+    extent = extent_of(tried or 0, cells or 0, partial or "")
+    return Receipt(digest, str(verdict), partial or "", tuple(faults), extent, source, data)
+
+
+def coverage(receipt: Receipt) -> str:
+    """Describe the runs and the fault types that the receipt covers."""
+    fields, omitted = receipt.fields, receipt.omitted_faults
+    runs = f"{fields.get('runs', '?')} of {fields.get('runsThereAre', '?')} runs"
+    runs += " (the first round is complete)" if receipt.tried == FIRST_ROUND else ""
+    plans = fields.get("faultPlans", "single faults")
+    runs += f" with {plans}" if plans != "single faults" else ""
+    if isinstance(again := fields.get("again"), dict) and not again.get("deterministic", True):
+        runs += ", which were NOT DETERMINISTIC"
+    runs += f", partial: {receipt.partial}" if receipt.partial else ""
+    if not omitted:
+        return f"{runs}; all {len(FAULTS)} fault types were selected"
+    selected = [name for name in FAULTS if name not in omitted]
+    names = ", ".join(selected) if len(selected) <= len(omitted) else f"all except {', '.join(omitted)}"
+    return f"{runs}; only {len(selected)} of {len(FAULTS)} fault types were selected ({names})"
+
+
+def words(receipt: Receipt) -> str:
+    """Return the receipt's verdict and coverage in one line."""
+    return f"{receipt.verdict}: {coverage(receipt)}"
+
+
+def warning(receipt: Receipt) -> str:
+    """Return the warning for a receipt that is accepted although it omits fault types, or "" if it omits none."""
+    if not receipt.omitted_faults:
+        return ""
+    problem = f"the receipt omits {len(receipt.omitted_faults)} of {len(FAULTS)} fault types"
+    return f"{problem} (the plan was not tested against them) -> rehearse it without --faults"
+
+
+def fits(receipt: Receipt, plan: Plan) -> None:
+    """Raises :class:`BadInput` if ``receipt`` is for another plan. Says nothing about how the rehearsal ended."""
+    if receipt.digest != plan.digest:
+        seen = f"{receipt.source} is for plan {receipt.digest!r}, not for {plan.digest}"
+        raise BadInput(seen, why="another plan was rehearsed", todo=AGAIN)

@@ -1,0 +1,158 @@
+"""A plan as a Markdown runbook: a box to tick, commands to paste, "done when", undo and tolerance for each step."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+from dataclasses import replace
+
+from harness.addons.runbooks.formats.exported_plans import plan_mark, step_mark
+from harness.cluster import ClusterView
+from harness.procedures.plan import Plan, StepForecast
+from harness.procedures.request import Wanted
+from harness.procedures.steps import (
+    CONTROLLER,
+    Backup,
+    FoundCluster,
+    Kick,
+    Remove,
+    RemoveStale,
+    RestartOutdated,
+    RestoreBackup,
+    SetEnv,
+    Step,
+)
+from harness.rehearsal.durations import durations, spoken
+from harness.report.plan_commands import CommandLine, typed_steps, undone
+from harness.report.text import check_lines
+from harness.report.wording import lowest_line, margin, safe_points, subject
+from harness.runner.runner import has_way_back
+from harness.util.quoting import clean
+
+
+def runbook(plan: Plan, rows: tuple[StepForecast, ...], view: ClusterView, lab: str = "") -> str:
+    """The whole file. ``lab``: which one it is for, if it is for a lab."""
+    out = [f"# ovn-central: {prose(subject(plan))}", ""]
+    if plan.refusals:
+        out += ["**REFUSED: do not run this plan on the cluster as it is.**", ""]
+    out += [f"- **For {prose(lab)}**, and for no real cluster"] if lab else []
+    out += [f"- Procedure: {prose(plan.procedure)}"]
+    if plan.order:
+        out.append(f"- Order: {prose(plan.order)}")
+    out += [f"- Note: {prose(note)}" for note in plan.notes]
+    out += [f"- Check: {prose(line.removeprefix('check:'))}" for line in check_lines(plan.checks)]
+    out += [f"- Digest: `{plan.digest}`", "- Asked by: ____ Approved by: ____ Change: ____ Time: ____", ""]
+    for title, lines in change_request(plan, rows, view).items():
+        out += [f"### {title}", ""]
+        for parts in (clean(line).split("`") for line in lines):  # commands stand between backticks
+            out += ["- " + "".join(code(one) if at % 2 else one.replace("<", "&lt;") for at, one in enumerate(parts))]
+        out += [""]
+    out += [plan_mark(plan), ""]
+    typed, undo = typed_steps(plan.steps, view), undone(plan.steps, view)
+    steps = zip(rows, typed, safe_points(plan.steps), undo, strict=True)
+    return "\n".join(
+        [*out, *(line for number, part in enumerate(steps, start=1) for line in _step(number, *part, view))]
+    )
+
+
+def prose(text: str) -> str:
+    """``text`` on one line, whose ``<`` begin no element: Markdown takes HTML as it is."""
+    return clean(text).replace("<", "&lt;")
+
+
+def code(text: str) -> str:
+    """``text`` as code within a line, between more backticks than it has in a row (CommonMark 6.1)."""
+    fence = "`" * (1 + max((len(run) for run in re.findall("`+", text)), default=0))
+    blank = " " if len(fence) > 1 else ""
+    return f"{fence}{blank}{text}{blank}{fence}"
+
+
+def _step(
+    number: int, row: StepForecast, lines: tuple[CommandLine, ...], safe: bool, undo: str, view: ClusterView
+) -> list[str]:
+    step = row.step
+    out = [f"## {number}. {prose(step.title)}", step_mark(step, tuple(typed.command for typed in lines))]
+    pasted = False
+    for typed in lines:
+        if typed.by_hand or not pasted:
+            out += ["```"] if pasted else []
+            out += [f"{prose(typed.by_hand[0].upper() + typed.by_hand[1:])}:"] if typed.by_hand else []
+            out.append("```bash")
+        out.append(typed.command)
+        pasted = not (typed.until or typed.by_hand)  # what comes after a look is not pasted with what comes before it
+        out += [] if pasted else ["```"]
+        hint = typed.until if typed.until.startswith(("if ", "then, ")) else f"look until {typed.until}"
+        out += [f"{prose(hint[0].upper() + hint[1:])}."] if typed.until else []
+    out += ["```"] if pasted else []
+    out.append(f"- [ ] Done when: {prose(step.done_when(view))} (within {step.deadline:g} s)")
+    after = ", ".join(f"{name} {margin(value)}" for name, value in row.after.items())
+    during = ", ".join(f"{name} {margin(value)}" for name, value in row.during.items())
+    out.append(f"- Tolerates: {after}" + (f"; during it {during}" if during != after else ""))
+    out += [] if safe else ["- **Do not stop here**: go on at once"]
+    out += [f"- Undo: {code(undo) if undo.startswith('kubectl ') else prose(undo)}"] if undo != Step.undone else []
+    return [*out, ""]
+
+
+# -- the head: what a review board needs to approve a plan, on at most two printed pages ------------------------------
+
+_ID = "Its server's id is gone for good: the node can only join as a new server, with a copy of the data."
+LOST: dict[type[Step], str] = {
+    Kick: _ID,
+    Remove: _ID,
+    RemoveStale: _ID,
+    FoundCluster: "What only the lost members had is gone.",
+    RestoreBackup: "What was written since the backup is only in the copy that is made first.",
+}
+"""Steps that can't be taken back, and what is lost with each."""
+
+
+def change_request(plan: Plan, rows: tuple[StepForecast, ...], view: ClusterView) -> dict[str, list[str]]:
+    """The sections by their titles, as lines of plain text; commands stand between backticks."""
+    typed = replace(Wanted.like(plan), at_once=0).typed
+    back = ["There is none: what was begun is finished by `ovnswap resume`."]
+    if has_way_back(plan.verb, plan.target.node):
+        back = [
+            "`ovnswap abort --back` leads back to the members that there were before, wherever the run has stopped."
+        ]
+    steps = [*enumerate(plan.steps, 1)]
+    for number, step in [one for one in steps if type(one[1]) in LOST][:1]:
+        back += [f"Point of no return: step {number}, {step.title}. {LOST[type(step)]}"]
+    for number, _ in [one for one in steps if isinstance(one[1], Backup)][:1]:
+        back += [f"The rows are copied first, in step {number}: `ovnswap plan restore FILE` puts a copy back."]
+    return {
+        "Impact": [*_impact(plan, rows, view)],
+        "The way back": back,
+        "For how long this holds": [
+            "What the checks say is true until somebody changes the cluster, or a server fails.",
+            f"`ovnswap check {typed}` looks again, right before the change, and says GO or NO-GO.",
+            "`ovnswap apply` looks again before each step, and stops where the cluster is not as planned.",
+        ],
+        "Evidence": [
+            f"Before: `ovnswap rehearse {typed}` tries it with everything that may go wrong.",
+            "After: `ovnswap history RUN --report run.html` has each step with its time, and the user that made it.",
+            "That page also has what every server said of itself before and after, and the checksums of the copies.",
+        ],
+    }
+
+
+def _impact(plan: Plan, rows: tuple[StepForecast, ...], view: ClusterView) -> Iterator[str]:
+    """What pods feel when ovs-ovn restarts was measured by Kube-OVN's maintainers: a second from outside of the cluster
+    (kubeovn/kube-ovn#1420), some milliseconds between pods (#2291). What new pods feel was measured by
+    ``tests/lab/new_pods.py``; the simulated client goes on writing while kube-ovn-controller restarts."""
+    times = durations(plan, view)
+    if times.seconds:
+        waits = ", ".join(
+            f"to {name} {seconds:.0f} s" for name, seconds in zip(("nb", "sb"), times.waits, strict=False)
+        )
+        yield f"It takes about {spoken(times.total)}. The longest that a write waits: {waits} (in a simulation)."
+    if rows:
+        yield f"Servers that may still fail at the worst moment: {lowest_line(rows)}"
+    yield "Pods that run keep their network. New pods, and changes of Services and policies, wait while writes do."
+    steps = enumerate(plan.steps, 1)
+    if numbers := [number for number, step in steps if isinstance(step, SetEnv) and step.workload == CONTROLLER]:
+        when = f"step{'s' * (len(numbers) > 1)} {' and '.join(map(str, numbers))}"
+        yield f"{CONTROLLER} restarts at {when}: new pods wait until it has started, 10 to 20 s in a small cluster."
+    agents = {step.workload for step in plan.steps if isinstance(step, RestartOutdated)}
+    for workload in (one for one in view.workloads if one.name in agents):
+        nodes = f"{workload.current} node{'s' * (workload.current != 1)}"
+        yield f"{workload.name} restarts on {nodes} in turn: pods there lose packets for up to a second."

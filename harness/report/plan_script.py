@@ -1,0 +1,167 @@
+"""A plan as a shell script: run as a whole or pasted, it looks after each step, and stops where a person must act.
+
+It has a call for each step, and the shell functions that these need.
+"""
+
+from __future__ import annotations
+
+import json
+import re
+import shlex
+from collections.abc import Iterable, Iterator, Sequence
+from functools import cache
+from importlib import resources
+
+from harness.addons.runbooks.formats.exported_plans import script_data
+from harness.cluster import CENTRAL, ClusterView, Fact, nb_leader
+from harness.cluster.run_record import RunRecord
+from harness.procedures.plan import Plan, StepForecast
+from harness.procedures.request import Wanted
+from harness.procedures.steps import CheckDirectory, ForgetNode, ListPods, Phase, RollNextPod, Step
+from harness.procedures.steps.projection import foreseen
+from harness.rehearsal.durations import UNKNOWN, Durations
+from harness.report.plan_commands import PLACING, CommandLine, typed_steps, undone
+from harness.report.plan_text import by_phase, head_lines, tolerance
+from harness.report.wording import safe_points, typed_on
+from harness.report.wrapping import folded, wrapped
+from harness.util.quoting import clean, word
+
+_HOW = (
+    "sh plan.sh      does it. It asks before each phase, looks after each step, and",
+    "                stops where something is not as it should be.",
+    "sh plan.sh 9    begins with step 9, if it was stopped there.",
+    "",
+    "Or type bash, and paste it: the whole, or the functions and then step by step.",
+    "A step whose turn has not come is refused.",
+)
+_FUNCTION = re.compile(r"(?:^# .*\n)*^(\w+)\(\) [({](?:.*[)}]\n|\n(?:(?![)}]\n).*\n)*[)}]\n)", re.MULTILINE)
+"""With the comment above it; on one line, or up to a line that has nothing but its end."""
+_NO_CODE = re.compile(r"^ *#.*\n|(?:(?<!\w)|(?<=-F))'[^']*'", re.MULTILINE)
+_CALL = re.compile(r"(?<![-$/={.\w\"])(?<!rollout )\w+(?![-=/\w])")
+ALWAYS = ("step", "phase", "note")
+
+
+def script(
+    plan: Plan, rows: tuple[StepForecast, ...], view: ClusterView, times: Durations = UNKNOWN, lab: str = ""
+) -> str:
+    """The whole file. A refused plan's script has no step, and ends with status 3. ``lab`` names the lab that it is
+    for, if any."""
+    head = ["#!/bin/sh", *(f"# {line}" for line in head_lines(plan, rows, times, lab)), f"# digest:  {plan.digest}"]
+    if plan.refusals:
+        refused = [f"echo {shlex.quote(clean(f'refused: {check.id}: {check.seen}'))} >&2" for check in plan.refusals]
+        return "\n".join([*head, *refused, "exit 3"]) + "\n"
+    # What the function note says of the run, and the steps at which the cluster must not be left.
+    safe = safe_points(list(plan.steps))
+    unsafe = [at for at in range(1, len(safe) + 1) if not all(safe[max(0, at - 2) : at])]
+    about = RunRecord("", **Wanted.like(plan).recorded(), command="sh plan.sh", digest=plan.digest, state="").as_dict()
+    told = json.dumps(about, separators=(",", ":"))[1:-1].replace("'", "\\u0027")
+    record = [f"record{'=$record' if at else '='}'{told[at : at + 60]}'" for at in range(0, len(told), 60)]
+    record += ['record="$record,\\"began\\":\\"$(date -u +%Y-%m-%dT%H:%M:%SZ)\\""']
+    record += [f"steps={len(safe)} unsafe=' {' '.join(map(str, unsafe))} ' run=$(date +%Y%m%d-%H%M%S)-$$"]
+    typed = calls(plan.steps, view)
+    shared = functions(typed, apart=bool(out_of_reach(plan.steps)), nb_listed=nb_leader.is_required_at_start(view))
+    body = [shared, *settings(plan.steps, view), *record]
+    body += ["next=${1:-1}", "case $- in *i*) ;; *) trap 'stopped; exit 130' HUP INT TERM ;; esac", ""]
+    typed = tuple(f"{word(clean(row.step.title))} {call}" for row, call in zip(rows, typed, strict=True))
+    body += _steps(rows, typed, undone(plan.steps, view), times)
+    body.append(
+        f"""[ "$next" -le {len(rows)} ] || {{ next=$steps; note done; say 'All {len(rows)} steps are done.'; }}"""
+    )
+    text = "\n".join(body)
+    how = [f"# {line}".rstrip() for line in ("", *_HOW, "")]
+    return "\n".join([*head, *how, "", text, "", *script_data(plan, typed, text)]) + "\n"
+
+
+def _steps(
+    rows: tuple[StepForecast, ...], typed: tuple[str, ...], undo: tuple[str, ...], times: Durations
+) -> Iterator[str]:
+    """Each phase, and below it what every step does and its command."""
+    safe = safe_points([row.step for row in rows])
+    for phase, indexes in by_phase(rows):
+        numbers = [at + 1 for at in indexes]
+        title = f"{phase.title.upper()}: {phase.purpose}"
+        yield f"# {title}" if phase is Phase.CHECK else f"phase {numbers[0]} {shlex.quote(title)}"
+        for number in numbers:
+            row = rows[number - 1]
+            told = f"{clean(row.step.title)}: {times.takes(number)}, tolerates {tolerance(row)}"
+            told += "" if safe[number - 1] else "; DO NOT STOP AFTER IT"
+            yield from wrapped(told, f"# {number}. ", "#    ")
+            if undo[number - 1].startswith("kubectl "):
+                yield from wrapped(undo[number - 1], "#    undo: ", "#      ")
+            yield from folded(f"step {number} {typed[number - 1]}")
+        yield ""
+
+
+def calls(steps: Sequence[Step], view: ClusterView) -> tuple[str, ...]:
+    """One command for each step. ``view`` is what the plan was made from."""
+    if steps and isinstance(steps[0], ListPods | CheckDirectory):  # the documentation's page, typed as it stands
+        return tuple(_typed(step, lines, view) for step, lines in zip(steps, typed_steps(steps, view), strict=True))
+    each = enumerate(zip(steps, foreseen(steps, view), typed_steps(steps, view), strict=True))
+    return tuple(step.called(now, first=not at) or _typed(step, lines, view) for at, (step, now, lines) in each)
+
+
+def _typed(step: Step, lines: Sequence[CommandLine], view: ClusterView) -> str:
+    """The step's own commands; a person looks whether it is done."""
+    command = "; ".join(line.command for line in lines)
+    if typed_on(step, command):
+        where = lines[0].by_hand
+        return f"person {word(f'{where[0].upper()}{where[1:]}, type:  {command}')}"
+    if by_hand := next((line.by_hand for line in lines if line.by_hand), ""):
+        return f"person {word(f'{by_hand}: {command}')}"
+    return f"typed {word(command)} {word(step.done_when(view))}"
+
+
+def functions(used: Iterable[str], *, apart: bool = True, nb_listed: bool = True) -> str:
+    """The definitions of all functions that the commands ``used`` need, and no other: people read them. ``apart``:
+    whether two nodes of the plan are out of each other's reach for a while. ``nb_listed``: whether a pod needs
+    the leader of nb in its NODE_IPS to start."""
+    known = _functions()
+    if not nb_listed:
+        known = {name: text.replace("  keep_nb_listed || exit 0\n", "") for name, text in known.items()}
+    if not apart:
+        known = {**known, "trouble": known["trouble"].replace("  keep_together\n", "")}
+    wanted, left = set[str](), [*ALWAYS, *_called(" ".join(used))]
+    while left:
+        name = left.pop()
+        if name in known and name not in wanted:
+            wanted.add(name)
+            left += _called(known[name])
+    return "\n".join(text for name, text in known.items() if name in wanted)
+
+
+def _called(text: str) -> list[str]:
+    """The words that may be calls: none in a comment or a quoted text, no option, variable or word of kubectl's."""
+    return [*_CALL.findall(_NO_CODE.sub("", text)), *re.findall(r"\$\((\w+)", text)]
+
+
+@cache
+def _functions() -> dict[str, str]:
+    text = resources.files(__package__).joinpath("plan_functions.sh").read_text(encoding="utf-8")
+    return {found[1]: found[0] for found in _FUNCTION.finditer(text)}
+
+
+def out_of_reach(steps: Sequence[Step]) -> tuple[str, ...]:
+    """The leaving and the joining address, if their servers can't reach each other."""
+    return next((step.apart for step in steps if isinstance(step, RollNextPod) and step.apart), ())
+
+
+def settings(steps: Sequence[Step], view: ClusterView) -> list[str]:
+    """The variables that the functions read."""
+    lines = [f"ns={word(view.namespace)}"]
+    if apart := out_of_reach(steps):
+        leaving, joining = ((node.name if (node := view.node_at(one)) else "") for one in apart)
+        lines[0] += f" leaving={word(leaving)} joining={word(joining)}"
+    if view.knows(Fact.LABEL):
+        lines.append(f"label={word('='.join(view.label))}")
+    else:
+        pieces = re.findall(r".{1,60}", PLACING)
+        lines += [f"placing{'=' if not at else '=$placing'}'{one}'" for at, one in enumerate(pieces)]
+        lines.append('label=$(k get deployment ovn-central -o "go-template=$placing" |')
+        lines.append("  tr ' ' , | sed 's/,$//')")
+        lines += [] if any(isinstance(step, ForgetNode) for step in steps) else ["looked_up=yes"]
+    if view.knows(Fact.DIRECTORY):
+        lines.append(f"directory={word(view.directory)}")
+    else:
+        path = '{.spec.template.spec.volumes[?(@.name=="host-config-ovn")].hostPath.path}'
+        lines += [f"path='{path}'", f'directory=$(k get deployment {CENTRAL} -o "jsonpath=$path")']
+    return [clean(line) if not line.startswith(" ") else line for line in lines]

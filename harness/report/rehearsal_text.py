@@ -1,0 +1,382 @@
+"""What a rehearsal found, for people and as data."""
+
+from __future__ import annotations
+
+import shlex
+import time
+from collections import Counter, deque
+from collections.abc import Iterator
+from typing import Any
+
+from harness.cluster.spec import ClusterSpec
+from harness.procedures.plan import API_VERSION
+from harness.rehearsal.campaign import STORIES, Cases, Rehearsal, Request, Words, spoken
+from harness.rehearsal.case import Case
+from harness.rehearsal.faults import catalogue as fault_catalogue
+from harness.rehearsal.receipt import FIRST_ROUND, again_data, extent_of, worst_data
+from harness.rehearsal.single_run import RunSummary, Verdict
+from harness.rehearsal.statistics import Failing, Tally
+from harness.util.quoting import clean
+
+USUAL = ClusterSpec(members=3, spares=1)
+"""The lab that is used without options."""
+RATED = 20
+"""Fewest runs from which a rate is computed."""
+SPOKEN = {verdict: verdict.value for verdict in Verdict} | {
+    Verdict.VOID: "without effect",
+    Verdict.LAID: "broken by the fault alone",
+}
+"""How runs ended, in words; as data they are the verdicts' own values."""
+HEADS = {
+    Verdict.DONE: "DONE",
+    Verdict.REFUSED: "REFUSED",
+    Verdict.VOID: "NO EFFECT",
+    Verdict.LAID: "BY FAULT",
+    Verdict.STUCK: "STUCK",
+    Verdict.UNSAFE: "UNSAFE",
+}
+LONGEST = {
+    "stall": "write stall",
+    "tolerance 0": "time with no failure tolerated",
+    "no quorum": "time without quorum",
+}
+"""The worst figures, in words."""
+FEW = 3
+"""Up to this many steps are named with their titles."""
+MOST_PAIRS = 5
+"""Pairs of faults that are named with a way to fail."""
+
+
+def subject(case: Case) -> str:
+    """The words of the command line: ``replace OLD --with NEW``."""
+    return case.wanted.subject
+
+
+def replay(case: Case, words: Words, backend: str = "sim") -> str:
+    """The line that runs ``case`` again, with its story."""
+    runs = case.wanted.procedure == "script"
+    saved = runs or words.subject != subject(case)
+    line = ["ovnswap", "rehearse", *([words.subject] if saved else case.wanted.subject_arguments)]
+    line += ["--as-is"] if runs else []
+    if words.node:
+        line += ["--node", words.node]
+    line += ["--verb", words.verb] if words.verb else []
+    if not saved:
+        line += ["--procedure", case.wanted.procedure] if case.wanted.procedure != "guarded" else []
+        line += ["--accept-stall"] * case.wanted.accept_stall + ["--mend"] * case.wanted.mend
+    spec = case.spec  # it gets options for what differs from USUAL
+    for name in words.froms:
+        line += ["--from", name]
+    if words.froms:
+        line += ["--node-ips", words.node_ips] if words.node_ips else []
+    elif not words.own:
+        line += ["--members", str(spec.members)] if words.own is False or spec.members != USUAL.members else []
+        line += ["--spares", str(spec.spares)] if spec.spares != USUAL.spares else []
+    for fault, node in spec.begin:
+        line += ["--begin", f"{fault}@{node}"]
+    is_drawn = backend == "sim" and (case.depth or case.edits or case.turns or case.seed is not None)
+    is_open = not (words.froms or case.hits or is_drawn)
+    usual = {} if is_open else USUAL.versions.options()  # a calm run would begin with the releases in use
+    for option, release in case.spec.versions.options(ovs=backend == "sim").items():
+        line += [option, release] if release != usual.get(option) or option in words.typed.split() else []
+    line += ["--pace", f"{case.pace:g}"] if case.pace else []
+    line += ["--another-leads"] if case.moved else []
+    if backend != "sim":
+        line += ["--backend", backend]
+    elif case.depth or case.edits or case.turns:
+        line += ["--tape", str(case.source)]
+    elif case.seed is not None:
+        line += ["--seed", str(case.seed)]
+    line += ["--core"] if case.core else []
+    line += ["--calm"] if not case.hits and "--tape" not in line else []
+    for hit in case.hits:
+        line += ["--at", str(hit)]
+    return shlex.join([*line, *(["--", *words.arguments] if words.arguments else [])])
+
+
+def plans_words(total: int, pairs: str, schedules: int) -> str:
+    """``3182 single faults``, or what else is tried."""
+    kinds = {"": "single faults", "covering": "pairs of faults (a covering array)", "all": "pairs of faults"}
+    if schedules == 1:
+        return f"{total:,} {kinds[pairs]}"
+    return f"{total:,} runs ({total // schedules:,} {kinds[pairs]} under {schedules} schedules each)"
+
+
+def estimate_lines(asked: Request, cases: Cases) -> list[str]:
+    """Return the number of runs and the expected duration, and how to get a result sooner."""
+    runs, estimate = cases.first(asked.runs).total, cases.estimate
+    basis = f"{estimate.seconds_per_run:.1f} s per run, {estimate.parallel} in parallel"
+    basis += ", on this machine instead of the Dask workers" if asked.pool is not None else ""
+    lines = [f"expected: {runs:,} runs take about {spoken(max(estimate.seconds(runs), 1))} ({basis})"]
+    if asked.budget is not None:
+        return [*lines, f"limit: --time-budget stops the rehearsal after {spoken(asked.budget)}"]
+    if cases.cells < runs and not asked.pairs:
+        first = f"the first round ({cases.cells:,} runs) takes about {spoken(estimate.seconds(cases.cells))}"
+        lines.append(f"sooner: {first}; use --runs {cases.cells} to stop there, or set --time-budget")
+    return lines
+
+
+def _command_for_first_round(found: Rehearsal) -> str:
+    """Return the user's command without its limits, and with the runs that the first round of all faults needs."""
+    words, arguments = iter(shlex.split(found.options.typed)), list[str]()
+    for argument in words:
+        if argument in ("--runs", "--time-budget", "--faults"):
+            next(words, None)
+        else:
+            arguments.append(argument)
+    if not found.pairs:
+        arguments += ["--runs", str(found.cells // max(1, len(found.troubles)) * len(fault_catalogue.FAULTS))]
+    return shlex.join(arguments) if found.options.typed else f"rerun with {shlex.join(arguments) or 'no limit'}"
+
+
+def rehearsal_lines(found: Rehearsal, *, details: bool = True) -> list[str]:
+    """The verdict, whether that is enough to go on, and what comes next; each way to fail with the line that runs it
+    again; the worst figures. ``details``: also each kind of fault, and what happened."""
+    tally = found.tally
+    lines, passed = [verdict_line(found)], tally.runs and not tally.bad
+    if passed and (gaps := _gaps(found)):
+        lines += [f"missing: {gaps}", f"next: {_command_for_first_round(found)}"]
+    elif passed:
+        lines += ["coverage: every fault type was tried at every step that changes the cluster"]
+    for failing in tally.failing[:STORIES]:
+        often = f"{_times(failing.count)} ({_by(failing, details=details)})"
+        lines += ["", f"{failing.verdict.value}, {often}: {clean(failing.words)}"]
+        lines += [f"    {line}" for line in story_lines(failing.shortest)] if details else []
+        lines += [f"  replay: {replay(failing.shortest.case, found.options)}"]
+        lines += [f"  ovsdb:  {replay(failing.shortest.case, found.options, 'ovsdb')}"] if details else []
+    left = len(tally.failing) - STORIES
+    lines += ["", f"and {left} more way{'s' * (left > 1)} to fail: -o json tells all"] if left > 0 else []
+    lines += ["", *_figures(found, details=details)]
+    if not details:
+        return [*lines, "more: -v shows each kind of fault"]
+    return [*lines, "", *table(tally), *laid_lines(tally)]
+
+
+def _figures(found: Rehearsal, *, details: bool) -> Iterator[str]:
+    """The worst figures in cluster seconds, each with its fault; which plan was tried, and on what."""
+    tally, again = found.tally, found.again
+    for name, worst in tally.worst.items():
+        where = ", ".join(f"{hit.trouble} at step {hit.step}" for hit in worst.case.hits) or "no fault"
+        yield f"longest {LONGEST[name]}: {worst.seconds:.0f} s ({where})"
+    yield f"rehearsed: {subject(found.case)}, {found.case.wanted.procedure} procedure (plan {found.digest})"
+    yield f"on: {found.where}"
+    if found.stopped:
+        yield f"partial: {found.stopped}"
+    if not details:
+        return
+    yield f"took: {found.seconds:.0f} s, {tally.runs / found.seconds if found.seconds else 0:.1f} runs a second"
+    yield f"ends: {', '.join(f'{tally.verdicts[v]} {SPOKEN[v]}' for v in Verdict if tally.verdicts[v]) or 'none'}"
+    if again.chosen:
+        yield f"repeated: {again.run} runs of {again.chosen}, {again.alike} with the same result"
+    for one in again.differing[:STORIES]:
+        yield f"  not the same again: {' '.join(map(str, one.case.hits)) or 'no fault'}, {one.case.source}"
+    if tally.by_invariant:
+        yield "failures: " + ", ".join(f"{name} {count}" for name, count in sorted(tally.by_invariant.items()))
+
+
+def _gaps(found: Rehearsal) -> str:
+    """Which kinds of faults were not tried at which steps that change something; "" if none is missing."""
+    if left := [name for name in fault_catalogue.FAULTS if name not in found.troubles]:
+        return f"{len(left)} of {len(fault_catalogue.FAULTS)} fault types were not selected"
+    if steps := found.untried:
+        all_of_them = len(steps) == len(found.changing)
+        few = [f"{step} ({found.changing[step]})" for step in steps] if len(steps) <= FEW else steps
+        named = "the steps that change the cluster" if all_of_them else f"step {', '.join(map(str, few))}"
+        return f"some fault types were not tried at {named}"
+    return ""
+
+
+def coverage(tally: Tally, cells: int) -> str:
+    """Return how much of the matrix of steps and fault types was tried."""
+    return f"{len(tally.tried)} of {cells} combinations of step and fault type"
+
+
+class TimeLeft:
+    """How long ``runs`` runs still take. The rate is that of the later half of the runs so far, as the first ones wait
+    for processes to start. ``ends``: when their time is up, on the monotonic clock."""
+
+    def __init__(self, runs: int, ends: float | None = None) -> None:
+        self._runs = runs
+        self._ends = ends
+        self._made: deque[tuple[int, float]] = deque()
+        self.words = ""
+
+    def hear(self, made: int, seconds: float) -> None:
+        self._made.append((made, seconds))
+        while len(self._made) > 2 and 2 * self._made[1][0] <= made:
+            self._made.popleft()
+        before, began = self._made[0]
+        if made - before >= RATED and seconds > began:
+            left = (self._runs - made) * (seconds - began) / (made - before)
+            left = left if self._ends is None else min(left, max(self._ends - time.monotonic(), 0.0))
+            self.words = f", about {spoken(left)} left"
+
+
+def progress_line(tally: Tally, runs: int, cells: int, seconds: float, left: str = "") -> str:
+    """A rehearsal while it goes on, in one line."""
+    rate = tally.runs / seconds if seconds else 0
+    words = [f"{tally.runs}/{runs} runs, {rate:.1f} a second{left}, {tally.bad} bad"]
+    if tally.by_invariant:
+        words.append(" ".join(f"{name} {count}" for name, count in sorted(tally.by_invariant.items())))
+    words.append(coverage(tally, cells))
+    return "; ".join([*words, *longest(tally)])
+
+
+def longest(tally: Tally) -> list[str]:
+    """The worst figures so far."""
+    return [f"{LONGEST[name]} {worst.seconds:.0f} s" for name, worst in tally.worst.items()]
+
+
+def laid_lines(tally: Tally) -> list[str]:
+    """The bad ends that are attributed to the fault alone, because the cluster fails the same way without a procedure.
+    They are listed, since the cluster is broken all the same."""
+    if not tally.laid:
+        return []
+    lines = ["", "broken by the fault alone, which does the same without a procedure (docs/rehearse.md):"]
+    for laid in tally.laid:
+        by = _by(laid)
+        first = ", ".join(str(hit) for hit in laid.shortest.case.hits)
+        lines.append(f"    {_times(laid.count)} ({by}), as at {first}: {clean(laid.words)}")
+        lines.append(f"        {laid.excuse}")
+    return lines
+
+
+def _times(count: int) -> str:
+    return "once" if count == 1 else f"{count} times"
+
+
+def _by(failing: Failing, *, details: bool = True) -> str:
+    """The faults that lead to ``failing``, with counts; only the most frequent for pairs, or without ``details``."""
+    pairs = any("," in name for name in failing.troubles)
+    named = failing.troubles.most_common(MOST_PAIRS if pairs or not details else None)
+    words = [f"{name.replace(', ', ' + ')} {count}" for name, count in named]
+    more = len(failing.troubles) - len(named)
+    return ", ".join([*words, f"{more} more {'pair' if pairs else 'kind'}{'s' * (more > 1)}"] if more else words)
+
+
+def verdict_line(found: Rehearsal) -> str:
+    head = "verdict: interrupted:" if found.stopped.startswith("interrupted") else "verdict:"
+    tally = found.tally
+    if found.again.differing:
+        many = f"{len(found.again.differing)} of {found.again.run} runs came out otherwise when made again"
+        return f"{head} NOT DETERMINISTIC: {many}; no figure here can be trusted. Please report it"
+    if not tally.runs:
+        return f"{head} inconclusive: nothing was tried"
+    if not tally.effective:
+        return f"{head} inconclusive: no fault that was tried had an effect"
+    of = "" if found.complete and tally.runs == found.total else f"{tally.runs:,} of "
+    tried = f"{of}{plans_words(found.total, found.pairs, found.schedules)} tried"
+    if extent_of(len(tally.tried), found.cells, found.stopped) == FIRST_ROUND:
+        tried = f"first round complete ({tried})"
+    if _gaps(found) and not tally.bad:
+        tried = f"incomplete: {tried}"
+    laid = tally.verdicts[Verdict.LAID]
+    more = f"; in {laid} of them, the fault also breaks a cluster without the procedure" if laid else ""
+    return f"{head} {tried}, {tally.bad or 'none'} failed{more}"
+
+
+def table(tally: Tally) -> Iterator[str]:
+    """A row for each fault: how its runs ended, as far as any did so, and the longest stall of nb and sb in cluster
+    seconds. A run with two faults stands in the rows of both; fits a terminal of 80 columns."""
+    ends, stalls = by_single_trouble(tally)
+    if any("," in name for name in tally.by_trouble):
+        yield "each run stands in the rows of both its faults; -o json tells of each pair"
+    widths = {verdict: len(head) + 2 for verdict, head in HEADS.items() if tally.verdicts[verdict]}
+    yield f"{'FAULT':<16}" + "".join(f"{HEADS[end]:>{width}}" for end, width in widths.items()) + f"{'STALL nb/sb':>13}"
+    order = {name: number for number, name in enumerate(fault_catalogue.FAULTS)}
+    for name in sorted(ends, key=lambda n: (order.get(n, len(order)), n)):
+        counts, (nb, sb) = ends[name], stalls[name]
+        cells = "".join(f"{counts[verdict] or '-':>{width}}" for verdict, width in widths.items())
+        yield f"{name:<16}{cells}{f'{nb:.0f}/{sb:.0f} s':>13}"
+
+
+def by_single_trouble(tally: Tally) -> tuple[dict[str, Counter[Verdict]], dict[str, tuple[float, float]]]:
+    """Ends and longest stalls by single fault. A run with two faults counts for both, or once if both are the same."""
+    ends: dict[str, Counter[Verdict]] = {}
+    stalls: dict[str, tuple[float, float]] = {}
+    for names, counts in tally.by_trouble.items():
+        nb, sb = tally.stalls[names]
+        for name in dict.fromkeys(names.split(", ")):
+            ends.setdefault(name, Counter()).update(counts)
+            most = stalls.get(name, (0.0, 0.0))
+            stalls[name] = max(nb, most[0]), max(sb, most[1])
+    return ends, stalls
+
+
+def story_lines(summary: RunSummary) -> Iterator[str]:
+    """What happened, with its times: steps that took no time are one line."""
+    waiting: list[str] = []
+    at_last = -1.0
+    for at, words in (*summary.story, (-2.0, "")):
+        is_step = words.startswith("step ") and " failed: " not in words
+        if waiting and (at != at_last or not is_step):
+            many = f"{waiting[0]} ... {waiting[-1]}" if len(waiting) > 1 else waiting[0]
+            yield f"{at_last:7.1f} s  {clean(many)}"
+            waiting.clear()
+        if is_step:
+            waiting.append(words)
+        elif words:
+            yield f"{at:7.1f} s  {clean(words)}"
+        at_last = at
+    yield f"{'':9}  ends {SPOKEN[summary.verdict]}" + (f": {clean(summary.reasons[0])}" if summary.reasons else "")
+
+
+def rehearsal_data(found: Rehearsal) -> dict[str, Any]:
+    tally, wanted = found.tally, found.case.wanted
+    return {
+        "apiVersion": API_VERSION,
+        "kind": "Rehearsal",
+        "procedure": wanted.procedure,
+        "subject": subject(found.case),
+        "planDigest": found.digest,
+        "where": found.where,
+        "seed": found.case.seed,
+        "runs": tally.runs,
+        "singleFaults": 0 if found.pairs else found.total // found.schedules,
+        "faultPlans": found.pairs + " pairs" if found.pairs else "single faults",
+        "schedules": found.schedules,
+        "runsThereAre": found.total,
+        "again": again_data(found.again),
+        "places": found.places,
+        "seconds": round(found.seconds, 1),
+        "partial": found.stopped or None,
+        "coverage": {"cellsTried": len(tally.tried), "cells": found.cells},
+        "faultsChosen": list(found.troubles),
+        "failuresByInvariant": dict(sorted(tally.by_invariant.items())),
+        "worst": worst_data(tally),
+        "ends": {verdict.value: tally.verdicts[verdict] for verdict in Verdict},
+        "faults": {
+            name: {
+                "ends": {verdict.value: counts[verdict] for verdict in Verdict if counts[verdict]},
+                "longestStallSeconds": dict(zip(("nb", "sb"), tally.stalls[name], strict=True)),
+            }
+            for name, counts in tally.by_trouble.items()
+        },
+        "failing": [_failing_data(failing, found.options) for failing in tally.failing],
+        "laidToTheFault": [{**_failing_data(laid, found.options), "excuse": laid.excuse} for laid in tally.laid],
+    }
+
+
+def _failing_data(failing: Failing, options: Words) -> dict[str, Any]:
+    return {
+        "verdict": failing.verdict.value,
+        "what": failing.words,
+        "count": failing.count,
+        "faults": dict(failing.troubles),
+        **summary_data(failing.shortest, options),
+    }
+
+
+def summary_data(summary: RunSummary, options: Words) -> dict[str, Any]:
+    return {
+        "ends": summary.verdict.value,
+        "reasons": list(summary.reasons),
+        "runs": list(summary.ends),
+        "longestStallSeconds": dict(zip(("nb", "sb"), summary.stalls, strict=True)),
+        "secondsToleratingNothing": summary.at_zero,
+        "secondsWithoutMajority": summary.without,
+        "story": [{"at": at, "what": words} for at, words in summary.story],
+        "replay": replay(summary.case, options),
+        "replayOvsdb": replay(summary.case, options, "ovsdb"),
+        "digest": summary.digest,
+    }

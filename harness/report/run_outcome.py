@@ -1,0 +1,244 @@
+"""What became of a run: for people in a few lines and as a page, for programs as JSON."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import asdict, dataclass, field
+from pathlib import Path
+from typing import Any
+
+from harness.cluster import DATABASES, backup_file
+from harness.cluster.client_history import History
+from harness.cluster.recording import Kind, RecordedStep
+from harness.errors import ExitCode, OvnswapError
+from harness.executors import LAB_BACKENDS
+from harness.procedures.plan import API_VERSION, Plan
+from harness.procedures.steps import Backup
+from harness.report.page import ASKED, Page, Run, Shown, Table
+from harness.report.wording import NO_QUORUM, margin, short_subject
+from harness.runner.recorder import Recorder
+from harness.runner.write_probe import Waits, not_measured
+from harness.util.quoting import clean
+
+
+@dataclass(frozen=True, slots=True)
+class EndLooks:
+    """The cluster at the end of a run: members and leader of each database, findings, broken properties. ``apart``:
+    rows of a cluster that was given up, and where they are.
+
+    ``unchecked``: databases whose rows could not be read, because no live member answered.
+    """
+
+    members: Mapping[str, tuple[str, ...]]
+    leaders: Mapping[str, str | None]
+    problems: tuple[str, ...]
+    violations: tuple[str, ...]
+    lost: tuple[str, ...]
+    unchecked: tuple[str, ...] = ()
+    apart: tuple[str, ...] = ()
+
+
+@dataclass(frozen=True, slots=True)
+class Outcome:
+    """A finished run. ``end`` is None if the end state was not read; ``lowest``: the fewest servers that could still
+    fail at any moment of the run, and ``announced`` what the plan said of that; ``recorder``: events of the run."""
+
+    plan: Plan
+    where: str
+    backend: str
+    steps: tuple[RecordedStep, ...]
+    seconds: float
+    began: str
+    ended: str
+    journal: str
+    error: OvnswapError | None = None
+    history: History | None = None
+    end: EndLooks | None = None
+    lowest: Mapping[str, int] = field(default_factory=dict)
+    announced: Mapping[str, int] = field(default_factory=dict)
+    recorder: Recorder | None = None
+
+    @property
+    def broken(self) -> tuple[str, ...]:
+        """Outages that the plan did not announce, and properties that the end state breaks, lost writes included."""
+        outages = tuple(words for words, announced in self.outages.items() if not announced)
+        return (*outages, *self.end.lost, *self.end.violations) if self.end is not None else outages
+
+    @property
+    def outages(self) -> dict[str, bool]:
+        """A sentence for each database that had no majority for a time, and whether the plan announced it."""
+        found = {}
+        for name in (name for name, lowest in self.lowest.items() if lowest < 0):
+            announced = self.announced.get(name, -1) < 0
+            more = "as the plan announced" if announced else "which the plan did not announce"
+            found[f"{name} had no majority for a time, {more}"] = announced
+        return found
+
+    @property
+    def exit_code(self) -> ExitCode:
+        """The code with which the command ends."""
+        if self.error is not None:
+            return self.error.exit_code
+        return ExitCode.FAILED if self.broken or (self.end is not None and self.end.problems) else ExitCode.OK
+
+    @property
+    def word(self) -> str:
+        """One word for what became of it."""
+        words = {
+            ExitCode.OK: "done",
+            ExitCode.FAILED: "failed",
+            ExitCode.REFUSED: "refused",
+            ExitCode.INCONCLUSIVE: "inconclusive",
+            ExitCode.INTERRUPTED: "interrupted",
+        }
+        return words.get(self.exit_code, "stopped")
+
+
+def outcome_lines(run: Outcome) -> list[str]:
+    """The result, as the last thing on the screen."""
+    outcomes = [line.outcome for line in run.steps]
+    counts = [f"{outcomes.count(word)} {word}" for word in ("done", "skipped", "failed") if word in outcomes]
+    seconds = "seconds" if run.backend == "kube" else "cluster seconds"
+    steps = f"{len(run.plan.steps)} steps: {', '.join(counts) or 'none begun'}; {run.seconds:.0f} {seconds}"
+    if run.exit_code is ExitCode.REFUSED:
+        steps = "nothing was changed"
+    lines = [f"{run.word}: {clean(short_subject(run.plan))}, {run.plan.procedure} procedure; {steps}"]
+    if run.backend == "kube" and run.exit_code is ExitCode.OK and run.end is not None:
+        add = "fewer than 3 members tolerate no failure: ovnswap plan add NODE brings one in"
+        lines += [f"next:    {add if min(map(len, run.end.members.values()), default=3) < 3 else 'ovnswap verify'}"]
+    elif run.backend in LAB_BACKENDS:
+        lines += ["lab:     this was a lab, and no real cluster: that needs --backend kube"]
+    if run.history is not None:
+        lines += client_lines(run.history, run.end)
+    if run.lowest:
+        worst = ", ".join(f"{name} {margin(value)}" for name, value in run.lowest.items())
+        lines.append(f"worst:   servers that could still have failed at the worst moment seen: {worst}")
+    lines += [f"{'outage: ' if announced else 'OUTAGE: '} {words}" for words, announced in run.outages.items()]
+    for step, told in zip(run.plan.steps, run.steps, strict=False):
+        if isinstance(step, Backup) and step.source and (count := backup_file.rows(Path(told.reply))) is not None:
+            lines.append(f"kept:    {count} rows of {step.database} on {step.source}, in {clean(told.reply)}")
+    if run.end is not None:
+        lines += end_lines(run.end)
+    return lines
+
+
+def client_lines(history: History, end: EndLooks | None) -> list[str]:
+    """What the client that wrote during the run has measured."""
+    if why := not_measured(history):
+        return [f"client:  how long writes wait was not measured: {clean(why)}"]
+    nb, sb = (len(history.acknowledged(database)) for database in DATABASES)
+    stalls = ", ".join(f"{db} {history.longest_stall(db):.1f} s" for db in DATABASES)
+    of_sb = "in sb" if isinstance(history, Waits) else "of them seen in sb"
+    lines = [f"client:  {nb} writes acknowledged in nb, {sb} {of_sb}; longest stall: {stalls}"]
+    if end is None:
+        return lines
+    if end.lost:
+        lines += [f"LOST:    {'; '.join(map(clean, end.lost))}"]
+    elif end.unchecked:
+        lines += [f"client:  no live member of {' and '.join(end.unchecked)} to ask whether acknowledged rows are lost"]
+    else:
+        lines += ["client:  no acknowledged row is lost"]
+    return [*lines, *(f"apart:   {clean(text)}" for text in end.apart)]
+
+
+def end_lines(end: EndLooks) -> list[str]:
+    """How the cluster was left."""
+    lines = []
+    for name, members in end.members.items():
+        leader = end.leaders.get(name)
+        led = f"led by {clean(leader)}" if leader else "without a leader"
+        lines.append(f"{name}:      {len(members)} members ({', '.join(members)}), {led}")
+    lines += [f"problem: {clean(problem)}" for problem in end.problems]
+    lines += [f"BROKEN:  {clean(violation)}" for violation in end.violations]
+    if not end.problems and not end.violations and not end.lost:
+        lines.append("end:     in order: every member is a caught-up voter, and addresses, labels and files agree")
+    return lines
+
+
+def outcome_data(run: Outcome) -> dict[str, Any]:
+    """The result for ``-o json``. Times of steps and stalls are cluster seconds, ``began`` and ``ended`` are UTC.
+
+    A step's ``stallSeconds`` is the longest wait for an acknowledgement that began during the step or before the next
+    one; null if no client wrote."""
+    error, history, end = run.error, run.history, run.end
+    steps = []
+    ends = [*(line.started for line in run.steps[1:]), history.stopped if history is not None else 0.0]
+    for line, until in zip(run.steps, ends, strict=False):
+        stalls = None
+        if history is not None:
+            stalls = {db.value: round(history.stall_begun_within(db, line.started, until), 3) for db in DATABASES}
+        told = {name: value for name, value in asdict(line).items() if name != "commands"}
+        steps.append({**told, "stallSeconds": stalls})
+    client: dict[str, Any] = {}
+    if history is not None and not not_measured(history):
+        for database in DATABASES:
+            rows, stall = len(history.acknowledged(database)), round(history.longest_stall(database), 3)
+            client[database.value] = {"acknowledged": rows, "longestStallSeconds": stall}
+        client["rows"] = end and {"lost": list(end.lost), "notAsked": list(end.unchecked)}
+    left = end and {
+        "members": {name: list(members) for name, members in end.members.items()},
+        "leaders": dict(end.leaders),
+        "problems": list(end.problems),
+        "violations": list(end.violations),
+        "inOrder": not (end.problems or end.violations or end.lost),
+    }
+    return {
+        "apiVersion": API_VERSION,
+        "kind": "Run",
+        "outcome": run.word,
+        "exitCode": int(run.exit_code),
+        "backend": run.backend,
+        "where": run.where,
+        "began": run.began,
+        "ended": run.ended,
+        "clusterSeconds": round(run.seconds, 3),
+        "journal": run.journal,
+        "error": error and {"type": type(error).__name__, "seen": error.seen, "why": error.why, "todo": error.todo},
+        "plan": run.plan.as_dict(),
+        "steps": steps,
+        "client": client or None,
+        "lowestMargin": dict(run.lowest),
+        "end": left,
+    }
+
+
+def outcome_page(run: Outcome, typed: str) -> Page:
+    """The page of ``run``, however it ended; ``typed`` is what started it."""
+    first, *lines = outcome_lines(run)
+    subject = short_subject(run.plan)
+    recorder, reasons = run.recorder or Recorder(), run.broken
+    if run.error is not None:
+        reasons = (str(run.error), *reasons)
+        recorder.ended(run.word)
+        kind = Kind.HANDS if run.exit_code in (ExitCode.STOPPED_SAFE, ExitCode.INTERRUPTED) else Kind.BAD
+        last = next((step.started if step.ended is None else step.ended for step in reversed(run.steps)), 0.0)
+        recorder.happened(last, kind, f"{run.word}: {run.error.seen}")
+    recording = recorder.recording(run.backend, run.word, reasons, run.history)
+    without = " and ".join(name for name, value in run.lowest.items() if value < 0)  # a run can finish all the same
+    facts = [
+        ("command", typed),
+        ("where", run.where),
+        ("procedure", run.plan.procedure),
+        ("plan's digest", run.plan.digest),
+        ("began", run.began),
+        ("ended", run.ended),
+        ("journal", run.journal),
+    ]
+    facts += [(f"could still fail in {name}, at worst", margin(value)) for name, value in run.lowest.items()]
+    return Page(
+        title=f"{subject}, {run.plan.procedure} procedure",
+        verdict=ASKED if run.exit_code is ExitCode.STOPPED_SAFE else run.word,
+        summary=(first.partition("; ")[2] or first) + (without and f"; for a time {without} had no majority"),
+        facts=tuple(facts),
+        tables=(table_of(lines),),
+        runs=(Run("What was done", (Shown(recording, run.where),)),),
+    )
+
+
+def table_of(lines: Sequence[str]) -> Table:
+    """The ``lines`` of the result as a table of labels and words; a label in capitals marks bad news."""
+    rows = tuple((name.strip(), clean(rest.strip())) for name, _, rest in (line.partition(":") for line in lines))
+    bad = frozenset(
+        n for n, (name, words) in enumerate(rows) if name.isupper() or name == "problem" or NO_QUORUM in words
+    )
+    return Table("How it was left", ("", ""), rows, bad)

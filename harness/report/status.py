@@ -1,0 +1,212 @@
+"""One look at a cluster, as rows: databases, nodes, and what is not as it should be."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass, replace
+
+from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Node, NodeFiles, Workload, health, preflight
+from harness.cluster.addresses import host_of, split_list
+from harness.cluster.database_copy import all_copies
+from harness.cluster.forecast import Forecast
+from harness.cluster.preflight import Check
+from harness.cluster.view import DatabaseCopy
+from harness.procedures.diagnosis.node_lists import is_held
+from harness.procedures.remedies import NO_WAY, WaysOut, diagnose, needs_way
+
+
+@dataclass(frozen=True, slots=True)
+class DatabaseRow:
+    """One database as its leader tells it. ``alive``: members that follow the leader, or run where there is none;
+    ``tolerates``: how many more servers may fail, negative without quorum or leader; ``lag``: entries that the slowest
+    voter is behind, None where nobody says."""
+
+    name: str
+    cluster_id: str
+    term: int | None
+    leader: str
+    leader_server: str
+    voters: int
+    alive: int
+    quorum: int
+    tolerates: int
+    lag: int | None
+
+
+@dataclass(frozen=True, slots=True)
+class NodeRow:
+    """One node: what raft, Kubernetes and its disk say of it. ``in_ovn_db_ips`` maps a workload's name to whether its
+    OVN_DB_IPS lists the node; ``servers`` a database to the ids configured there; ``files`` is None if nobody
+    looked."""
+
+    name: str
+    address: str
+    ready: bool
+    labelled: bool
+    pod: str
+    in_node_ips: bool
+    in_ovn_db_ips: Mapping[str, bool]
+    servers: Mapping[str, tuple[str, ...]]
+    states: Mapping[str, str]
+    files: tuple[str, ...] | None
+
+    @property
+    def member(self) -> bool:
+        """Whether raft has a server there, in either database."""
+        return any(self.servers.values())
+
+    @property
+    def is_involved(self) -> bool:
+        """Whether anything of ovn-central is there, or should be."""
+        listed = self.labelled or self.in_node_ips or any(self.in_ovn_db_ips.values())
+        return self.member or listed or self.pod != "-" or bool(self.files)
+
+
+@dataclass(frozen=True, slots=True)
+class Change:
+    """An unfinished change: what was ``seen`` of it, the ``command`` that goes on with it, and ``more`` lines of
+    advice.
+
+    ``live``: a run is working on it now. ``nodes``: the nodes that it is about. ``goes_on``: whether the command would
+    get on now; if not, ``first`` says what has to be done before, and ``commands`` do that.
+    """
+
+    seen: str
+    command: str
+    more: tuple[str, ...] = ()
+    live: bool = False
+    nodes: tuple[str, ...] = ()
+    first: str = ""
+    commands: tuple[str, ...] = ()
+    goes_on: bool = True
+
+
+@dataclass(frozen=True, slots=True)
+class StatusReport:
+    """What ``ovnswap status`` shows. ``findings`` are checks whose verdict is not ok; a finding that belongs to
+    ``change`` names its command."""
+
+    databases: tuple[DatabaseRow, ...]
+    nodes: tuple[NodeRow, ...]
+    findings: tuple[Check, ...]
+    change: Change | None = None
+    copies: tuple[DatabaseCopy, ...] = ()
+
+    @property
+    def in_order(self) -> bool:
+        """Whether a change may be asked for: no guarded plan would be refused, and no other change is unfinished."""
+        return self.change is None and all(check.verdict != preflight.REFUSED for check in self.findings)
+
+
+def overview(
+    view: ClusterView, files: Mapping[str, NodeFiles] | None = None, change: Change | None = None
+) -> StatusReport:
+    """Everything that ``view`` tells, and ``files`` for the nodes whose directories were looked at.
+
+    ``change`` is what is known of a run."""
+    hosts = {host for database in DATABASES for host in health.member_hosts(view, database)}
+    unknown = (Node("?", host, ready=False) for host in sorted(hosts - {node.address for node in view.nodes}))
+    nodes = tuple(_node(view, node, (files or {}).get(node.name)) for node in (*view.nodes, *unknown))
+    found = diagnose(view, files, begun=change is not None)
+    change = change or _by_hand(view, files, found)
+    if change is not None:
+        # A node that is down and has no part in the change would be waited for in vain.
+        others = {node.address: node.ready for node in view.nodes if node.name not in change.nodes}
+        apart = [check for check in found if not all(others.get(host, True) for host in check.hosts)]
+        if not (apart or change.goes_on):
+            own = {node.address for node in view.nodes} - {*others}
+            wrong = [check for check in found if needs_way(check) and check.id != "ROLLOUT"]  # the run holds that
+            wrong = [check for check in wrong if check.todo.partition(";")[0] != NO_WAY]
+            apart = sorted(wrong, key=lambda check: bool(check.hosts) and own.issuperset(check.hosts))
+        if apart and not change.live:
+            change = replace(change, first=apart[0].todo, commands=apart[0].commands)
+        # The other findings are part of the change: the way out is its end. The plan for that is allowed, so nothing
+        # that forbids a change stands beside them.
+        todo = "wait for the run" if change.live else f"finish the change: {change.command}"
+        found = tuple(
+            replace(one, todo=todo, commands=()) if one not in apart and needs_way(one) else one for one in found
+        )
+    copies = all_copies(view, files or {})
+    return StatusReport(tuple(_database(view, db) for db in DATABASES), nodes, found, change, copies)
+
+
+def _by_hand(view: ClusterView, files: Mapping[str, NodeFiles] | None, found: tuple[Check, ...]) -> Change | None:
+    """The change of a plan that holds ovn-central's rollout though no run is on record: somebody types its commands, or
+    the cluster was read from text."""
+    if not (found and is_held(view)):
+        return None
+    rest = WaysOut(view, (files or {}).get).rest_of_change()
+    seen = f"a plan of ovnswap holds the rollout of {CENTRAL}" + (f" ({rest.words})" if rest else "")
+    way, commands = (f"ovnswap plan {rest.typed}", ()) if rest else (found[0].todo, found[0].commands)
+    return Change(
+        f"{seen}, and no record tells who carries it out",
+        f"ask who is at it, and change nothing meanwhile; if nobody is: {way}",
+        commands=commands,
+        nodes=(rest.node, rest.spare) if rest else tuple(node.name for node in view.nodes),
+    )
+
+
+def _database(view: ClusterView, database: Database) -> DatabaseRow:
+    standing = Forecast.of(view).of_database(database)
+    pair = view.leader(database)
+    ids = sorted({status.cluster_id[:4] for _, status in view.statuses(database) if status.cluster_id})
+    entries = pair[1].servers if pair else ()
+    matched = [entry.match_index for entry in entries if not entry.is_self and entry.match_index is not None]
+    return DatabaseRow(
+        name=database.value,
+        cluster_id="+".join(ids) or "unknown",
+        term=max((status.term for _, status in view.statuses(database)), default=None),
+        leader=pair[0] if pair else "",
+        leader_server=pair[1].server_id[:4] if pair else "",
+        voters=len(standing.members),
+        alive=len((standing.live if pair else health.running_hosts(view, database)).intersection(standing.members)),
+        quorum=standing.needed,
+        tolerates=standing.margin,
+        lag=max((pair[1].log_end - 1 - index for index in matched), default=0) if pair else None,
+    )
+
+
+def _node(view: ClusterView, node: Node, files: NodeFiles | None) -> NodeRow:
+    key, value = view.label
+    told = {db.value: _servers(view, db, node.address) for db in DATABASES}
+    pod, shown = view.central_pod(node.name), "-"
+    if pod is not None:
+        running = "NotReady" if pod.phase == "Running" else pod.phase
+        shown = "Terminating" if pod.terminating else "Ready" if pod.ready else running
+    return NodeRow(
+        name=node.name,
+        address=node.address,
+        ready=node.ready,
+        labelled=node.labels.get(key) == value,
+        pod=shown,
+        in_node_ips=node.address in view.node_ips,
+        in_ovn_db_ips={w.name: node.address in split_list(w.env["OVN_DB_IPS"]) for w in clients(view)},
+        servers={name: sids for name, (sids, _) in told.items()},
+        states={name: state for name, (_, state) in told.items()},
+        files=files.names if files is not None else None,
+    )
+
+
+def clients(view: ClusterView) -> tuple[Workload, ...]:
+    """The workloads that carry OVN_DB_IPS."""
+    return tuple(workload for workload in view.workloads if "OVN_DB_IPS" in workload.env)
+
+
+def _servers(view: ClusterView, database: Database, address: str) -> tuple[tuple[str, ...], str]:
+    """(ids configured at ``address``, a word about the server there)."""
+    entries = [entry for entry in health.members(view, database) if host_of(entry.address) == address]
+    told = [status for _, status in view.statuses(database) if host_of(status.address) == address]
+    sids = tuple(entry.sid4 for entry in entries)
+    if not told:
+        node = view.node_at(address)
+        report = view.report(database, node.name) if node is not None and node.ready else None
+        return sids, "unknown" if report is not None and report.query_failed else "silent" if sids else ""
+    if health.is_foreign(view, database, told[0]):
+        return sids, f"other cluster {told[0].nickname}"
+    if any(status.is_leader for status in told):
+        return sids, "leader"
+    if not sids:
+        return sids, f"({told[0].nickname} not configured)"
+    if not told[0].is_member:
+        return sids, "outside"
+    return sids, "" if told[0].has_leader else "no leader"

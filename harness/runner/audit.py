@@ -1,0 +1,49 @@
+"""What is asked for after a change, written into the run's journal: who made it, what every server said of itself
+before and after, and the copies of the databases with their checksums."""
+
+from __future__ import annotations
+
+import hashlib
+from collections.abc import Callable
+from contextlib import suppress
+from pathlib import Path
+
+from harness.cluster import ClusterView
+from harness.errors import OvnswapError
+from harness.executor import Executor
+from harness.procedures.steps import Backup
+from harness.runner.runner import Progress
+
+
+class Evidence:
+    """``note`` writes an event. What the cluster does not tell is left out: no run ends for it."""
+
+    def __init__(self, executor: Executor, note: Callable[..., None]) -> None:
+        self._executor = executor
+        self._note = note
+        self._view: ClusterView | None = None
+
+    def told(self, progress: Progress, view: ClusterView | None) -> None:
+        """Hear of a step; ``view`` is the latest look."""
+        if progress.kind == "started":
+            self._view = view
+            if progress.number == 1:
+                with suppress(OvnswapError):
+                    self._note("identity", user=self._executor.identity())
+                self.statuses("before", view)
+        elif progress.kind == "done" and isinstance(step := progress.step, Backup) and Path(progress.text).is_file():
+            # The copy has at least the entries that every member had as it was begun.
+            told = [one for _, one in self._view.statuses(step.database)] if self._view is not None else []
+            index = min((one.log_end - 1 - one.uncommitted for one in told if one.is_member), default=None)
+            with open(progress.text, "rb") as file:
+                digest = hashlib.file_digest(file, "sha256").hexdigest()
+            self._note("backup", database=step.database.value, path=progress.text, sha256=digest, index=index)
+
+    def statuses(self, when: str, view: ClusterView | None) -> None:
+        """Ask every server that answered at the latest look for its ``cluster/status`` as it prints it."""
+        for report in view.reports if view is not None else ():
+            text = report.error
+            if report.status is not None:
+                with suppress(OvnswapError):
+                    text = self._executor.status_text(report.database, report.node).text
+            self._note("status", when=when, database=report.database.value, node=report.node, text=text)

@@ -1,0 +1,98 @@
+"""Judges a lab after a run: are both databases in order, is a row lost, do Kubernetes and raft agree?"""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Iterator
+from dataclasses import replace
+
+from harness.cluster import CENTRAL, DATABASES, ClusterView, health
+from harness.cluster.addresses import split_list
+from harness.cluster.client_history import History
+from harness.executor import LabExecutor, WaitTimeout
+from harness.invariants import EndState, Grade, Monitor, NoLostWrite, violations
+from harness.procedures.plan import Plan
+from harness.report.run_outcome import EndLooks
+from harness.runner.session import end_state
+
+SETTLES = 120.0
+"""Cluster seconds that a finished run gets until every server is a voter that has caught up."""
+
+
+def settle(executor: LabExecutor) -> None:
+    """Wait until both databases are in order and ovn-central's pods are Ready, which a pod is not while its servers
+    join; for at most :data:`SETTLES`. A timeout is no error here: :func:`judge` reports what is wrong."""
+
+    def settled() -> bool:
+        view = executor.view()
+        pods = (view.central_pod(node.name) for node in view.labelled() if node.ready)
+        return not health.all_problems(view) and all(pod is None or pod.ready for pod in pods)
+
+    with contextlib.suppress(WaitTimeout):
+        executor.wait(settled, SETTLES, "both databases to be in order")
+
+
+def judge(
+    executor: LabExecutor,
+    plan: Plan,
+    history: History | None,
+    monitor: Monitor,
+    before: ClusterView | None,
+    *,
+    finished: bool,
+) -> EndLooks:
+    """Judge the end state of a run that ``monitor`` has watched; ``before`` is the cluster at its beginning.
+
+    An unfinished run is held only to the safety properties, not to the properties of a cluster in order. Without a
+    client's ``history`` lost rows are not looked for."""
+    with contextlib.suppress(WaitTimeout):
+        # A follower serves the last rows a moment after they were acknowledged.
+        executor.wait(
+            lambda: history is None or not [*violations(_end(executor, plan, history), (NoLostWrite,))],
+            executor.timing.election,
+            "followers to catch up",
+        )
+    end = replace(_end(executor, plan, history), before=before)
+    grades = (Grade.SAFETY, Grade.ORDER) if finished else (Grade.SAFETY,)
+    at_end = monitor.at_end(end, grades)
+    lost = tuple(v.text for v in at_end if v.invariant == NoLostWrite.id and history is not None)
+    asked = end.rows.items()
+    found = [v for grade in grades for v in monitor.broken(grade)]
+    others = [str(v) for v in (*found, *at_end) if v.invariant != NoLostWrite.id]
+    pairs = {database.value: end.view.leader(database) for database in DATABASES}
+    return EndLooks(
+        members={database.value: health.member_hosts(end.view, database) for database in DATABASES},
+        leaders={name: pair[0] if pair else None for name, pair in pairs.items()},
+        problems=tuple(health.all_problems(end.view)),
+        violations=tuple(others),
+        lost=lost,
+        apart=tuple(_apart(end, monitor)),
+        unchecked=tuple(db.value for db in DATABASES if not any(at[0] is db for at, rows in asked if rows is not None)),
+    )
+
+
+def _apart(end: EndState, monitor: Monitor) -> Iterator[str]:
+    """What clients wrote during the run to a cluster that was given up, where it is, and how to get it back."""
+    if end.history is None:
+        return
+    for database in DATABASES:
+        pair = end.view.leader(database)
+        served = (end.rows.get((database, pair[0])) if pair is not None else None) or frozenset()
+        written = frozenset(end.history.acknowledged(database)) - served
+        for place, rows in monitor.world.given_up(end.view, database).items():
+            if many := len(rows & written):
+                yield (
+                    f"{many} rows that clients wrote to the other cluster of {database} are in {place}, and not merged "
+                    f"-> restart kube-ovn-controller, which writes again what it knows from Kubernetes"
+                )
+
+
+def _end(executor: LabExecutor, plan: Plan, history: History | None) -> EndState:
+    retired = (plan.old.node,) if plan.old is not None else ()
+    central = executor.view().workload(CENTRAL)
+    members = set(split_list(central.env.get("NODE_IPS", ""))) if central is not None else set()
+    if plan.old is not None:
+        members.discard(plan.old.address)
+    if plan.new is not None:
+        members.add(plan.new.address)
+    return end_state(executor, history, frozenset(members), retired)
