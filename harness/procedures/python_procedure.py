@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import inspect
 import json
-import re
 import sys
 import traceback
 from collections.abc import Callable, Iterator
@@ -20,6 +19,7 @@ from typing import TYPE_CHECKING
 
 from harness.cluster import ClusterView
 from harness.errors import BadInput, ExitCode, OvnswapError
+from harness.procedures import steps
 from harness.procedures.plan import PYTHON_REFERENCE, Plan, load
 from harness.procedures.steps import Step
 
@@ -179,7 +179,7 @@ def _normalize(plan: Plan, view: ClusterView) -> Plan:
     """
     plan = replace(plan, steps=tuple(plan.steps))
     for number, step in enumerate(plan.steps, 1):
-        if not isinstance(step, Step) or not re.match(r"harness\.steps\.", type(step).__module__):
+        if not isinstance(step, Step) or not type(step).__module__.startswith(f"{steps.__name__}."):
             raise BadInput(
                 f"step {number} is a {type(step).__name__}, not an instance of a class in harness.procedures.steps"
             )

@@ -101,7 +101,7 @@ def workspace(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
 
 @pytest.mark.parametrize("name", ["ovnswap", *COMMANDS])
 def test_help_matches_snapshot(name: str) -> None:
-    command, context = cli, click.Context(cli, info_name="ovnswap")
+    command, context = cli, click.Context(cli, info_name="ovnswap", **cli.context_settings)
     if name != "ovnswap":
         command = cli.get_command(context, name)
         context = click.Context(command, context, name)

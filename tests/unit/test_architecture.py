@@ -280,7 +280,7 @@ PLANTED = [
     (fakes_are_alone, "fake_kube.scheduler", "def f():\n    import rich"),
     (content_knows_no_executor, "scenarios.test_swap", "from harness import executors"),
     (content_knows_no_executor, "scenarios.test_swap", "import fake_kube.runtime"),
-    (content_knows_no_executor, "harness.procedures.steps.raft", "from ..executors import create"),
+    (content_knows_no_executor, "harness.procedures.steps.raft", "from ...executors import create"),
     (content_knows_no_executor, "harness.invariants.one_leader", "from harness.executors.ovsdb import OvsdbExecutor"),
     (nothing_below_prints, "harness.runner", "def f():\n    print('done')"),
     (nothing_below_prints, "fake_raft.server", "import sys\nsys.stderr.write('x')"),

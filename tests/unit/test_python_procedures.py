@@ -35,7 +35,8 @@ EXAMPLE = "examples.procedures.maintenance"
 
 SOURCE = """
 import dataclasses, pathlib, sys
-from harness import BadInput, Plan, procedures, steps
+from harness import BadInput, Plan, procedures
+from harness.procedures import steps
 from harness.cluster import DATABASES, Database
 from harness.procedures import lookup
 
