@@ -74,6 +74,7 @@ lint() {
   stage "ruff check" python -m ruff check .
   stage "ruff format" python -m ruff format --check .
   stage "mypy" python -m mypy
+  stage "import-linter" python -c 'from importlinter.cli import lint_imports_command as main; main()' --no-logo --no-cache
 }
 
 scenarios() {
