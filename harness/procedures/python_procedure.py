@@ -24,7 +24,7 @@ from harness.procedures.plan import PYTHON_REFERENCE, Plan, load
 from harness.procedures.steps import Step
 
 if TYPE_CHECKING:
-    from harness.procedures.guarded import Options
+    from harness.procedures.membership import Options
 
 VERBS = ("remove", "add", "replace")
 """The membership changes that a Python procedure can implement."""

@@ -6,14 +6,13 @@ from dataclasses import replace
 
 from harness.cluster import ClusterView
 from harness.errors import BadInput
-from harness.procedures import guarded
 from harness.procedures.diagnosis.stray_servers import homeless
-from harness.procedures.guarded import Options
+from harness.procedures.membership import Options, plan_addition, plan_replacement
 from harness.procedures.plan import Plan
 from harness.procedures.planning import lookup
 
 
-def readdress(view: ClusterView, name: str, options: Options) -> Plan:
+def plan_readdress(view: ClusterView, name: str, options: Options) -> Plan:
     """Replace the address that ``name`` had by the one that it has: raft ties a server to the address with which it
     joined (ovsdb(7)), so that its files are of no use any more.
 
@@ -31,9 +30,9 @@ def readdress(view: ClusterView, name: str, options: Options) -> Plan:
         left = {*(one.host for one in members), *(one for one in lookup.node_ips(view) if view.node_at(one) is None)}
         old = left.pop() if len(left) == 1 else ""
     if old:
-        made = guarded.replace(view, old, name, options)
+        made = plan_replacement(view, old, name, options)
         return replace(made, order=f"{name} had {old} and has {node.address}: {made.order}")
     if node in view.labelled() or lookup.is_member(view, node):
-        return guarded.add(view, name, options)
+        return plan_addition(view, name, options)
     seen = f"every member is at its node's address, so {name} is none that has moved"
     raise BadInput(seen, todo=f"ovnswap plan add {name}")

@@ -36,7 +36,7 @@ from harness.procedures.diagnosis.base import Files
 from harness.procedures.diagnosis.conditions import tls
 from harness.procedures.diagnosis.servers import ago
 from harness.procedures.diagnosis.unread_files import check_readable
-from harness.procedures.guarded import restartable_pods, tell_clients
+from harness.procedures.membership import restartable_pods, tell_clients
 from harness.procedures.plan import Plan
 from harness.procedures.planning import lookup
 from harness.procedures.recover_errors import LOOKS, in_container, no_copy, not_seen

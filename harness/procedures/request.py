@@ -13,17 +13,18 @@ from harness.cluster.database_copy import look_around
 from harness.cluster.preflight import WARN
 from harness.cluster.run_record import RunRecord
 from harness.errors import BadInput, Refused
-from harness.procedures import careless, documented, guarded
+from harness.procedures import careless, documented
+from harness.procedures.membership import Options, plan_addition, plan_removal, plan_replacement
 from harness.procedures.plan import Plan, is_python_procedure
 from harness.procedures.planning.python_preflight import generate_plan, recheck_stored_plan
 from harness.procedures.planning.saved_plans import as_saved
 from harness.procedures.planning.validation import MENDED
 from harness.procedures.python_procedure import ProcedureNotNamed, PythonProcedure
-from harness.procedures.readdress import readdress
+from harness.procedures.readdress import plan_readdress
 from harness.procedures.recover import recover
 from harness.procedures.repair import kick_one_of_several, repair
 from harness.procedures.restore import restore
-from harness.procedures.retire import retire
+from harness.procedures.retire import plan_retirement
 from harness.procedures.steps import RemoveChassis, RestartOutdated, RestoreBackup, RollNextPod, StopCentral
 from harness.util.quoting import word
 
@@ -154,11 +155,11 @@ def _make_python_plan(wanted: Wanted, view: ClusterView, look: Look) -> Plan:
     raise ProcedureNotNamed(f"cannot plan with {wanted.procedure}", why=why, todo=f"add --procedure {wanted.procedure}")
 
 
-def _guarded_options(wanted: Wanted, view: ClusterView, look: Look) -> guarded.Options:
+def _guarded_options(wanted: Wanted, view: ClusterView, look: Look) -> Options:
     newcomer = {"add": wanted.node, "readdress": wanted.node, "replace": wanted.spare}.get(wanted.verb, "")
     looked = look_around(view, look, newcomer)
     files = looked[newcomer].databases if newcomer in looked else None
-    return guarded.Options(wanted.accept_stall, files, wanted.at_once, looked, mend=wanted.mend, advised=False)
+    return Options(wanted.accept_stall, files, wanted.at_once, looked, mend=wanted.mend, advised=False)
 
 
 def _made(wanted: Wanted, view: ClusterView, look: Look) -> Plan:
@@ -192,9 +193,9 @@ def _made(wanted: Wanted, view: ClusterView, look: Look) -> Plan:
         return kick
     options = _guarded_options(wanted, view, look)
     if wanted.verb == "readdress":
-        return readdress(view, wanted.node, options)
+        return plan_readdress(view, wanted.node, options)
     if wanted.verb == "add":
-        return guarded.add(view, wanted.node, options)
+        return plan_addition(view, wanted.node, options)
     if wanted.verb == "remove":
-        return (retire if wanted.from_kubernetes else guarded.remove)(view, wanted.node, options)
-    return guarded.replace(view, wanted.node, wanted.spare, options)
+        return (plan_retirement if wanted.from_kubernetes else plan_removal)(view, wanted.node, options)
+    return plan_replacement(view, wanted.node, wanted.spare, options)

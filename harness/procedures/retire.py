@@ -10,8 +10,7 @@ from dataclasses import replace
 from harness.cluster import ClusterView
 from harness.cluster.addresses import is_ip
 from harness.errors import NothingToDo
-from harness.procedures import guarded
-from harness.procedures.guarded import Options
+from harness.procedures.membership import Options, plan_removal
 from harness.procedures.plan import Plan
 from harness.procedures.planning import lookup
 from harness.procedures.steps import DrainNode, ForgetNode, RemoveChassis, Step, StopMachine
@@ -19,14 +18,14 @@ from harness.procedures.steps import DrainNode, ForgetNode, RemoveChassis, Step,
 CONTROL_PLANE = ("node-role.kubernetes.io/control-plane", "node-role.kubernetes.io/master")
 
 
-def retire(view: ClusterView, name: str, options: Options) -> Plan:
+def plan_retirement(view: ClusterView, name: str, options: Options) -> Plan:
     """The removal of ``name``, and what is left of the rest. Raises :class:`NothingToDo` if there is no such node."""
     if not is_ip(name) and view.node(name) is None:
         todo = "if it was deleted while it was a member, name it by its address"
         raise NothingToDo(f"there is no node {name}", todo=todo)
     node = lookup.leaver(view, name)
     try:
-        made = guarded.remove(view, name, replace(options, forgotten=True))
+        made = plan_removal(view, name, replace(options, forgotten=True))
         order = f"{made.order}; then {node.name} leaves Kubernetes"
     except NothingToDo:
         made = Plan("guarded", "remove", lookup.target(node), None, ())

@@ -12,9 +12,9 @@ from harness.cluster import CENTRAL, ClusterView
 from harness.cluster.placement import OWN_LABEL, is_reserved
 from harness.cluster.preflight import Check
 from harness.procedures import guarded
+from harness.procedures.guarded import retire
 from harness.procedures.plan import Plan
 from harness.procedures.remedies import diagnose
-from harness.procedures.retire import retire
 from harness.procedures.steps import ConfirmEnd, RollNextPod
 
 ROLE = "node-role.kubernetes.io/control-plane"

@@ -15,13 +15,11 @@ from harness.cluster import CENTRAL, DATABASES, Database, DatabaseCopy, NodeFile
 from harness.cluster.preflight import OK, REFUSED, Check
 from harness.errors import BadInput, NothingToDo
 from harness.procedures import careless, guarded, mutations, recover, restore, steps
-from harness.procedures.guarded import Options
+from harness.procedures.guarded import Options, readdress, retire
 from harness.procedures.plan import Plan, Target
 from harness.procedures.planning.validation import MENDED, label_of_others
-from harness.procedures.readdress import readdress
 from harness.procedures.remedies import NO_WAY, WaysOut
 from harness.procedures.repair import kick_one_of_several, repair
-from harness.procedures.retire import retire
 
 NB, SB = DATABASES
 AT = {name: f"172.18.0.{number}" for number, name in enumerate((A, B, C, D, E), 3)}

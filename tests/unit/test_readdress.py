@@ -10,7 +10,7 @@ from support_views import healthy, names_of
 
 from harness.errors import BadInput, NothingToDo
 from harness.procedures import guarded
-from harness.procedures.readdress import readdress
+from harness.procedures.guarded import readdress
 
 A, B, C, D = names_of(4)
 MOVED = ("--begin", f"new-address@{B}")

@@ -18,9 +18,9 @@ from harness.cluster.chassis import removal
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput, NothingToDo
 from harness.procedures import guarded
+from harness.procedures.guarded import retire
 from harness.procedures.plan import load
 from harness.procedures.request import Wanted
-from harness.procedures.retire import retire
 from harness.procedures.steps import DrainNode, ForgetNode, RemoveChassis, StopMachine
 from harness.report import json_data as data
 

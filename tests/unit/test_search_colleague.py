@@ -10,7 +10,7 @@ from support_steps import hit
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput, NothingToDo
 from harness.executor import LabExecutor
-from harness.procedures import guarded
+from harness.procedures import request
 from harness.procedures.plan import Plan
 from harness.procedures.request import Wanted
 from harness.rehearsal import single_run
@@ -64,7 +64,7 @@ def test_a_command_that_can_not_be_typed_again_is_no_end_that_is_done(monkeypatc
     """The run is stopped, and then the plan can't be made although nothing is done yet."""
     stopped = hit(Case(Wanted("guarded", "remove", LEAVER), ClusterSpec(members=3)), "pause:before:operator-dies")
     assert single_run.run(stopped).verdict is Verdict.DONE
-    usual, calls = guarded.remove, []
+    usual, calls = request.plan_removal, []
 
     def remove(*args: object) -> Plan:
         calls.append(args)
@@ -72,7 +72,7 @@ def test_a_command_that_can_not_be_typed_again_is_no_end_that_is_done(monkeypatc
             raise BadInput("there is no such node")
         return usual(*args)  # type: ignore[arg-type]
 
-    monkeypatch.setattr(guarded, "remove", remove)
+    monkeypatch.setattr(request, "plan_removal", remove)
     summary = single_run.run(stopped)
     assert summary.verdict is Verdict.STUCK
     assert set(summary.ends) == {"died", "stopped"}

@@ -12,7 +12,7 @@ from harness.cluster import CENTRAL, ClusterView
 from harness.cluster.preflight import OK, REFUSED, Check
 from harness.errors import BadInput, OvnswapError, PlanStale
 from harness.procedures.diagnosis import plan_checks
-from harness.procedures.guarded import Options
+from harness.procedures.membership import Options
 from harness.procedures.plan import Plan
 from harness.procedures.planning.validation import label_of_others, lost_majority
 from harness.procedures.python_procedure import ProcedureError, PythonProcedure

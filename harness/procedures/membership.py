@@ -1,0 +1,341 @@
+"""Build the guarded plans that remove, add or replace a member.
+
+A search (:mod:`harness.procedures.planning.order_search`) chooses the order of the steps from the current state.
+These plans do not include remedies, because the search for remedies builds plans itself.
+:mod:`harness.procedures.guarded` adds them for library users.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import dataclass
+from dataclasses import replace as changed
+
+from harness.cluster import CENTRAL, DATABASES, ClusterView, Fact, Node, Pod, health, nb_leader, placement, preflight
+from harness.cluster import gitops as managers
+from harness.cluster.addresses import split_list
+from harness.cluster.health import margin
+from harness.cluster.preflight import Check
+from harness.cluster.saved_fields import is_min_ready_overridden
+from harness.errors import BadInput, NothingToDo
+from harness.procedures import steps
+from harness.procedures.diagnosis import node_lists as lists
+from harness.procedures.diagnosis import plan_checks
+from harness.procedures.diagnosis.base import Files
+from harness.procedures.plan import Plan
+from harness.procedures.planning import lookup
+from harness.procedures.planning.order_search import Verb
+from harness.procedures.planning.order_steps import Found, Writer, found, hold
+from harness.procedures.planning.validation import NO_ORDER, judged
+from harness.procedures.steps import Step
+from harness.procedures.steps.clients import moved
+
+LOT = 50
+"""Agents restart on one of this many nodes at once: in small clusters one by one, in any cluster within half an
+hour."""
+
+
+@dataclass(frozen=True, slots=True)
+class Options:
+    """What the operator accepts or knows: ``accept_stall`` allows restarting members of a two-member cluster;
+    ``files`` are the names in the newcomer's directory, None if nobody looked; ``at_once`` is on how many nodes agents
+    may restart together, 0 for one in :data:`LOT`; ``looked`` are files of nodes outside of the cluster, by node;
+    ``mend``: what others have left half done is put right, too, as nobody else changes the cluster now; ``advised``:
+    refusals name their way out, for whoever calls this as a library."""
+
+    accept_stall: bool = False
+    files: tuple[str, ...] | None = None
+    at_once: int = 0
+    looked: Files | None = None
+    forgotten: bool = False
+    mend: bool = False
+    advised: bool = True
+
+
+def plan_removal(view: ClusterView, name: str, options: Options) -> Plan:
+    """Return the plan of :func:`harness.procedures.guarded.remove`, without remedies."""
+    node = lookup.leaver(view, name)
+    if not _has_part(view, node):
+        raise NothingToDo(_no_member(view, node), todo="ovnswap status shows who is")
+    return _judged(view, node, None, options)
+
+
+def plan_addition(view: ClusterView, name: str, options: Options) -> Plan:
+    """Return the plan of :func:`harness.procedures.guarded.add`, without remedies."""
+    node = lookup.node(view, name)
+    if _is_in(view, node):
+        raise NothingToDo(f"node {name} ({node.address}) is an ovn-central member already", todo="ovnswap status")
+    return _judged(view, None, node, options)
+
+
+def plan_replacement(view: ClusterView, old: str, new: str, options: Options) -> Plan:
+    """Return the plan of :func:`harness.procedures.guarded.replace`, without remedies."""
+    leaver, newcomer = lookup.leaver(view, old), lookup.node(view, new)
+    if leaver.name == newcomer.name:
+        why = "a damaged database on a node that is fine is repaired in place: ovnswap status says how"
+        todo = f"for all else: ovnswap apply remove {old}, then ovnswap apply add {old}"
+        raise BadInput(f"{old} can't replace itself", why=why, todo=todo)
+    if not _has_part(view, leaver) and (_is_in(view, newcomer) or not _has_part(view, newcomer)):
+        error = NothingToDo if _is_in(view, newcomer) else BadInput
+        raise error(_no_member(view, leaver), todo="ovnswap status shows who is")
+    _refuse_member(view, leaver, newcomer)
+    return _judged(view, leaver, newcomer, options)
+
+
+def _judged(view: ClusterView, old: Node | None, new: Node | None, options: Options) -> Plan:
+    """The plan with all that is to be said of it."""
+    mended = _left_behind(view, old, options.looked) if options.mend else frozenset()
+    plan = _lasting(view, _changed(view, old, new, options, mended))
+    plan = judged(view, plan, options.looked, forgotten=options.forgotten, mended=mended)
+    if {check.id for check in plan.refusals} > {NO_ORDER}:  # the others say why
+        plan = changed(plan, checks=tuple(check for check in plan.checks if check.id != NO_ORDER))
+    return plan
+
+
+def _left_behind(view: ClusterView, old: Node | None, looked: Files | None) -> frozenset[str]:
+    """Hosts that others have left half in or half out, and where it is clear what is right: members without a label, a
+    place in NODE_IPS or a pod, and nodes without a server that have one of both, or are down. Also hosts with the id
+    of an old server."""
+    if not (view.knows(Fact.LABELLED) and view.knows(Fact.NODE_IPS)):
+        return frozenset()
+    nb, sb = (frozenset(health.member_hosts(view, database)) for database in DATABASES)
+    listed, labelled = frozenset(lookup.node_ips(view)), frozenset(node.address for node in view.labelled())
+    running = {pod.address for pod in view.pods_of(CENTRAL) if pod.active}
+    for first in lookup.node_ips(view)[:1]:  # with an empty disk and no leader in sight it would found a cluster
+        files = (looked or {}).get(view.name_at(first))
+        running |= {first} if files is not None and not files.databases else set()
+    found = {host for host in nb & sb - (listed & labelled & running) if (node := view.node_at(host)) and node.ready}
+    found |= {host for host in listed - nb - sb if not ((node := view.node_at(host)) and node.ready)}
+    found = (found | (listed ^ labelled) - nb - sb) - ({old.address} if old is not None else set())
+    return frozenset(found.union(*(health.doubled_hosts(view, database) for database in DATABASES)))
+
+
+def _lasting(view: ClusterView, plan: Plan) -> Plan:
+    """``plan`` with notes on what is outside of this cluster and has to change too: the values from which Helm, Argo CD
+    or Flux write the objects, and clients in other clusters."""
+    lists = [step.value for step in plan.steps if isinstance(step, steps.SetEnv) and step.workload == CENTRAL]
+    if not lists:
+        return plan
+    notes = [managers.advice(lookup.central(view), lists[-1])]
+    if plan.old is not None and view.knows(Fact.CLIENTS) and not lookup.clients(view):
+        notes.append(
+            "nothing in this cluster connects to ovn-central (installMode=controlPlaneOnly): its clients are in other "
+            "clusters. Where externalOvnCentral.nbEndpoint or sbEndpoint in the values of their chart is "
+            f"{plan.old.address}, change it first"
+        )
+    return changed(plan, notes=(*plan.notes, *filter(None, notes)))
+
+
+def _refuse_member(view: ClusterView, old: Node, new: Node) -> None:
+    """Raises :class:`BadInput` if ``new`` is a member as ``old`` is, so that the cluster would only get smaller and
+    tolerate less.
+
+    An interrupted replacement has a newcomer that is a member, too. But then there is one member more than before, or
+    the old one is no longer listed, labelled or configured, or the rollout is held.
+    """
+    members = [health.member_hosts(view, database) for database in DATABASES]
+    places = [*members, lookup.node_ips(view), [node.address for node in view.labelled()]]
+    if _unfinished(view) or not all({old.address, new.address} <= set(hosts) for hosts in places):
+        return
+    left = min(map(len, members)) - 1
+    if margin(left, left) == margin(left + 1, left + 1):
+        return
+    spare = next((node.name for node in view.nodes if node.ready and not _has_part(view, node)), "SPARE")
+    raise BadInput(
+        f"{new.name} can't replace {old.name}: it is a member already",
+        why=f"{left} members would be left, which tolerate {margin(left, left) or 'no'} failure",
+        todo=f"name a node that is none (--with {spare}), or only take {old.name} out: ovnswap plan remove {old.name}",
+    )
+
+
+def _changed(view: ClusterView, old: Node | None, new: Node | None, options: Options, mended: frozenset[str]) -> Plan:
+    """The plan that takes ``old`` out and brings ``new`` in, or does one of both, by the best order that there is."""
+    members = lookup.node_ips(view)
+    if options.mend:
+        nb, sb = (health.member_hosts(view, database) for database in DATABASES)
+        members = tuple(host for host in dict.fromkeys([*members, *nb]) if host in nb and host in sb)
+    after = tuple(host for host in members if old is None or host != old.address)
+    if new is not None and not (new.address in after and lookup.is_member(view, new)):
+        after = (*(host for host in after if host != new.address), new.address)  # the first one may found a cluster
+    if options.mend:  # the order of the addresses is that of a running pod: so Kubernetes keeps the pods that have it
+        running = (split_list(pod.env.get("NODE_IPS", "")) for pod in view.pods_of(CENTRAL))
+        after = next((one for one in running if {*one} == {*after}), after)
+    alive = old is not None and _alive(view, old)
+    silent = [node.address for node in (None if alive else old, new) if node is not None]
+    best = found(view, after)
+    clients = tell_clients(view, after, options)
+    blocked = _blocked_members(view, old)
+    down = tuple(dict.fromkeys([*silent, *sorted(mended), *(node.address for node in blocked)]))
+    typed: list[Step] = [
+        steps.AwaitInOrder(down),
+        *(steps.AwaitVoter(node.name, node.address, down) for node in blocked),
+        *map(steps.Backup, DATABASES),
+    ]
+    typed += _clear_newcomer(view, new) if new is not None else []
+    written = Writer(view, best, after, clients, accept_stall=options.accept_stall).steps()
+    if not view.knows(Fact.NODE_IPS) and not any(isinstance(step, steps.SetEnv) for step in written):
+        written += hold(after)  # it may have others than the pods, which a rollout that goes on would bring in
+    typed += written
+    typed += [] if steps.ResumeRollout(CENTRAL) in typed else [steps.ResumeRollout(CENTRAL)]
+    typed += [steps.SetMinReadySeconds(CENTRAL, 0), steps.RolloutStatus("Deployment", CENTRAL), steps.AwaitInOrder()]
+    notes: tuple[str, ...] = ()
+    if old is not None and lookup.has_object(view, old):
+        typed.append(steps.ClearFiles(old.name, old.address, view.directory))
+        clients += moved(view, old.name)
+    elif old is not None:
+        notes = (f"no Node has {old.address} any more: clear the databases there before that machine comes back",)
+    verb = "add" if old is None else "remove" if new is None else "replace"
+    parties = [lookup.target(node) if node is not None else None for node in (old, new)]
+    notes += _small_cluster(view, len(after)) if verb == "remove" else ()
+    notes += (f"stop automation that kicks unknown servers: it would take {new.name} out again",) if new else ()
+    order = _reason(view, old, new, best)
+    plan = Plan("guarded", verb, parties[0], parties[1], (*typed, *clients), order, notes)
+    return changed(plan, checks=tuple(_checks(view, old, new, plan, best, options)))
+
+
+def _blocked_members(view: ClusterView, old: Node | None) -> list[Node]:
+    """Return the nodes other than ``old`` whose pod cannot start until the run has moved the leadership of nb."""
+    nodes = map(view.node_at, nb_leader.blocked_hosts(view))
+    return [node for node in nodes if node is not None and node != old]
+
+
+def _reason(view: ClusterView, old: Node | None, new: Node | None, best: Found) -> str:
+    """Why the kicks stand where they stand, in one sentence."""
+    adds = "its pod first, held until it is a caught-up voter in both databases; then the others, one at a time"
+    if old is None:
+        return adds
+    if not lookup.is_member(view, old):
+        return f"{old.name} is out already: {adds if new else 'what is left of its removal'}"
+    if not _alive(view, old):
+        why = "a newcomer beside it would only raise the majority" if new else "its pod would block the rollout"
+        return f"{'remove' if new else 'kick'} first: {old.name} is not alive in both databases, and {why}"
+    voters = max(best.change.after.bit_count(), 1) + 1  # the removal of the only member is refused
+    spare, without = margin(voters, voters), margin(voters - 1, voters - 1)
+    tolerated = f"{voters} servers tolerate {spare} failure{'s' * (spare != 1)}"
+    turns = [step.command for step in best.order.steps if step.command.verb in (Verb.KICK_SB, Verb.ROLL)]
+    others = [verb for verb, node in turns if verb is Verb.KICK_SB or best.change.after >> node & 1]
+    if others[-1:] != [Verb.ROLL]:
+        when = "the others have restarted" if turns and turns[-1].verb is Verb.ROLL else f"{old.name}'s pod is gone"
+        first = f"{'add' if new else 'addresses'} first, kick when {when}"
+        why = f", as {tolerated} and {voters - 1} would tolerate {without}" if without < spare else ""
+        return f"{first}: every restart happens while all voters exist{why}"
+    first = f"add first, and kick {old.name} before the others restart" if new else "kick first"
+    if without < spare:
+        return f"{first}: this is the safest order from the state that the cluster is in"
+    return f"{first}: {tolerated}, as do {voters - 1}, so keeping it would only cost restarts"
+
+
+def _checks(
+    view: ClusterView, old: Node | None, new: Node | None, plan: Plan, best: Found, options: Options
+) -> Iterator[Check]:
+    alive = old is not None and _alive(view, old)
+    parties = [node for node in (old, new) if node is not None]
+    silent = [node for node in parties if node is new or not alive] + _blocked_members(view, old)
+    lists = [step.addresses for step in plan.steps if isinstance(step, steps.SetEnv) and step.workload == CENTRAL]
+    after = lists[-1] if lists else lookup.node_ips(view)
+    # Blocked members are not live yet. The plan waits for them, so its forecast (Q-PLAN) checks the quorum instead.
+    if old is not None and not (alive and new is not None) and not _blocked_members(view, old):
+        yield from plan_checks.quorum(view, (old.address,))
+    yield from plan_checks.halfway(view, [node.address for node in parties])
+    yield from plan_checks.raft(view, ignore=[node.address for node in silent])
+    yield from plan_checks.pods(view, [node.name for node in silent], old.name if old is not None and not alive else "")
+    if old is not None and not options.mend:
+        yield from plan_checks.rollout(view, after) if alive else plan_checks.starting(view, after, old)
+    if new is not None:
+        yield from plan_checks.newcomer(view, new, options.files if _clear_newcomer(view, new) else None)
+    if new is not None or Verb.ROLL in best.verbs:
+        members = len(after) if best.order.cost.without else max(3, len(after))
+        for check in plan_checks.restarts(view, members, options.accept_stall):
+            if old is not None and new is not None:  # where one is replaced already, there is nobody else who could be
+                yield check if check.verdict == preflight.OK else changed(check, todo="accept that: --accept-stall")
+            elif check.verdict == preflight.REFUSED and old is not None and (back := _back(view, old)):
+                todo = f"bring its server back, if {old.name} is alive, and type the same again when it answers; or "
+                yield changed(check, todo=todo + check.todo, commands=back)
+            else:
+                yield check
+    yield from plan_checks.first_address(view, next((one for one in lists if one != view.node_ips), after))
+    yield from plan_checks.version(view, kick_first=not best.change.deletes)
+    yield from plan_checks.drift(view)
+    if not best.order.steps and not best.change.is_done(best.change.first):
+        seen = "no order of commands leads there from here without the loss of a majority"
+        yield Check(NO_ORDER, preflight.REFUSED, seen, "all were looked at")
+
+
+def _back(view: ClusterView, node: Node) -> tuple[str, ...]:
+    """What gives a member that runs its pod back, if Kubernetes' lists leave none to it. A server that was kicked would
+    not be let in."""
+    is_in = node.ready and not _alive(view, node) and lookup.is_member(view, node)
+    return lists.typed(view, (node.address,)) if is_in else ()
+
+
+def _no_member(view: ClusterView, node: Node) -> str:
+    if not lookup.has_object(view, node):
+        return f"neither a node nor a member is at {node.address}"
+    return f"node {node.name} ({node.address}) is no ovn-central member"
+
+
+def _has_part(view: ClusterView, node: Node) -> bool:
+    """Whether anything of ``node`` is left in ovn-central, so that an interrupted run can be finished. True where no
+    server of a database answers; the plan's checks report that."""
+    listed = any(node.address in split_list(value) for w in view.workloads for value in w.env.values())
+    old_pods = any(node.address in split_list(value) for pod in restartable_pods(view) for value in pod.env.values())
+    if listed or old_pods or lookup.is_member(view, node) or node in view.labelled() or _unfinished(view):
+        return True
+    return any(not health.members(view, database) for database in DATABASES)
+
+
+def _is_in(view: ClusterView, node: Node) -> bool:
+    """Whether nothing is left to do: the node votes in both databases, and is in every list and pod."""
+    listed = lookup.node_ips(view)
+    given = [one.env for one in view.workloads] + [one.env for one in restartable_pods(view)]
+    lists = [split_list(env[name]) for env in given for name in ("NODE_IPS", "OVN_DB_IPS") if name in env]
+    agreed = node.address in listed and {*lists} == {listed} and not _unfinished(view)
+    voter = all(health.is_voter(view, database, node.address) for database in DATABASES)
+    return agreed and voter and node in view.labelled()
+
+
+def restartable_pods(view: ClusterView) -> tuple[Pod, ...]:
+    """Pods that a rollout can still replace: active, on a Ready node."""
+    return tuple(p for p in view.pods if p.active and (node := view.node(p.node or "")) is not None and node.ready)
+
+
+def _unfinished(view: ClusterView) -> bool:
+    """Whether ovn-central is half-way through a change and nothing shows for which node: then the user's word
+    counts."""
+    if any(check.verdict == preflight.REFUSED for check in plan_checks.halfway(view, ())):
+        return False
+    workload = lookup.central(view)
+    return workload.paused or workload.replicas != len(lookup.node_ips(view)) or is_min_ready_overridden(workload)
+
+
+def _alive(view: ClusterView, node: Node) -> bool:
+    return node.ready and all(node.address in health.live_hosts(view, database) for database in DATABASES)
+
+
+def _clear_newcomer(view: ClusterView, node: Node) -> list[Step]:
+    """Clear the newcomer's directory, unless it is in already: then its files are a member's."""
+    pod = view.central_pod(node.name)
+    running = pod is not None and pod.active and node.address in split_list(pod.env.get("NODE_IPS", ""))
+    if running or lookup.is_member(view, node):
+        return []
+    return [steps.ClearFiles(node.name, node.address, view.directory)]
+
+
+def tell_clients(view: ClusterView, after: tuple[str, ...], options: Options = Options()) -> list[Step]:
+    """New addresses for every workload that connects to ovn-central; a last look at ovn-central's own."""
+    typed: list[Step] = []
+    for workload in lookup.clients(view):
+        typed.append(steps.SetEnv(workload.kind, workload.name, "OVN_DB_IPS", after))
+        if workload.kind == "DaemonSet":
+            typed.append(steps.RestartOutdated(workload.name, options.at_once or max(1, workload.current // LOT)))
+        else:
+            typed.append(steps.AwaitClients(workload.name))
+    return [*typed, steps.ConfirmEnd(after)]
+
+
+def _small_cluster(view: ClusterView, members: int) -> tuple[str, ...]:
+    if members >= 3:
+        return ()
+    left = "one member tolerates" if members == 1 else f"{members} members tolerate"
+    instead = ", or replace instead of removing: ovnswap plan replace NODE --with SPARE keeps three voters all along"
+    return (f"afterwards {left} no failure: add a node soon" + instead * (not placement.is_reserved(view.label[0])),)
