@@ -2,46 +2,13 @@
 
 from __future__ import annotations
 
-from fake_raft import elections, replication
-from fake_raft.hash_order import bucket_order
+from fake_raft import elections, reconfiguration, replication
 from fake_raft.messages import AddServer, AddServerReply, Entry, RemoveServer, RemoveServerReply
 from fake_raft.replies import UNIXCTL, add_server_reply, finish_leaving, remove_server_reply
-from fake_raft.state import CATCHUP, CAUGHT_UP, COMMITTING, LEADER, REMOVE, STABLE, Peer, State
+from fake_raft.state import CATCHUP, COMMITTING, LEADER, REMOVE, STABLE, Peer, State
 
 JOIN_RETRY = 1000
 """Milliseconds between two requests of a joiner, whatever the election timer."""
-
-
-def reconfigure(s: State) -> None:
-    """Finish what has been committed, then begin at most one further change: additions before removals."""
-    if s.log.config_after(s.commit):
-        return
-    for peer in s.peers.values():
-        if peer.phase == COMMITTING:
-            add_server_reply(s, peer.sid, success=True, comment="completed")
-            peer.phase = STABLE
-    if s.removing is not None:
-        gone, s.removing = s.removing, None
-        s.tend = True
-        remove_server_reply(s, gone.sid, gone.requester, success=True, comment="completed")
-    for sid in bucket_order(s.adding):
-        if s.adding[sid].phase == CAUGHT_UP:
-            joiner = s.adding.pop(sid)
-            joiner.phase = COMMITTING
-            change(s, {known: s.peers[known] for known in s.servers} | {sid: joiner})
-            return
-    for sid, peer in s.peers.items():
-        if peer.phase == REMOVE:
-            # Taken out before the entry is sent: the removed server never gets the entry that removes it.
-            s.removing = peer
-            change(s, {known: s.peers[known] for known in s.servers if known != sid})
-            return
-
-
-def change(s: State, peers: dict[str, Peer]) -> None:
-    """Put a configuration in force and propose it."""
-    s.set_peers(peers)
-    elections.propose(s, Entry(s.term, servers=s.servers))
 
 
 # -- joining and adding ------------------------------------------------------------------------------------------
@@ -124,7 +91,7 @@ def remove_server(s: State, target: str, requester: str | None) -> str:
         return answer(False, "empty")
     peer.phase = REMOVE
     peer.requester = requester
-    reconfigure(s)
+    reconfiguration.reconfigure(s)
     return ""
 
 

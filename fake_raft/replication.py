@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from fake_raft import commands, elections, membership
+from fake_raft import commands, elections, reconfiguration
 from fake_raft.disk import CommitRecord, EntryRecord, Header, LeaderRecord, Record, TermRecord
 from fake_raft.messages import AppendReply, AppendRequest, Entry, InstallSnapshot, InstallSnapshotReply
 from fake_raft.state import (
@@ -167,7 +167,7 @@ def committed(s: State, entry: Entry) -> None:
     if servers is None:
         return
     if s.role is LEADER:
-        membership.reconfigure(s)
+        reconfiguration.reconfigure(s)
     elif s.profile.join_by_commit and not s.log.config_after(s.commit):
         for sid in servers:
             peer = s.peers.get(sid)
@@ -236,7 +236,7 @@ def catch_up(s: State, peer: Peer) -> None:
         send_entries(s, peer, s.log.end - peer.next_index)
     elif peer.phase == CATCHUP:
         peer.phase = CAUGHT_UP
-        membership.reconfigure(s)
+        reconfiguration.reconfigure(s)
 
 
 def own_entry_durable(s: State, index: int) -> None:

@@ -24,11 +24,11 @@ from harness.cluster import (
 from harness.cluster import gitops as managers
 from harness.cluster.addresses import split_list
 from harness.cluster.installation import Installation
+from harness.cluster.names import MONITOR
 from harness.cluster.rollout_order import BRAKE, is_updated
 from harness.errors import Inconclusive, StepFailed
 from harness.executor import Reply, Timing, WaitTimeout
 from harness.executors.backend import FIELD_MANAGER, PAUSE, Door, Failure, Object, Objects
-from harness.procedures.steps.base import MONITOR
 
 
 class Changer:

@@ -18,13 +18,13 @@ from harness.cluster.addresses import split_list
 from harness.cluster.client_history import Client
 from harness.cluster.faults import Fault, FaultKind, FaultPlan
 from harness.cluster.installation import Installation
+from harness.cluster.names import CONTROLLER
 from harness.cluster.spec import ClusterSpec
 from harness.errors import OvnswapError, StepFailed
 from harness.executor import Reply
 from harness.executors.backend import FIELD_MANAGER, Failure, Object
 from harness.executors.base import ClusterExecutor, Look
 from harness.executors.base_runtime import BaseMachine, BaseRuntime, MachineFaults
-from harness.procedures.steps import CONTROLLER
 
 R = TypeVar("R", bound=BaseRuntime[Any, Any])
 

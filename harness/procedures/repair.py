@@ -13,6 +13,7 @@ from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Fact, Nod
 from harness.cluster.addresses import split_list
 from harness.cluster.database_copy import Look, all_copies, look_around
 from harness.cluster.health import majority
+from harness.cluster.names import MONITOR
 from harness.cluster.preflight import OK, REFUSED, WARN, Check
 from harness.cluster.saved_fields import REPLICAS
 from harness.errors import BadInput, NothingToDo
@@ -46,7 +47,6 @@ from harness.procedures.steps import (
     StopCentral,
     Unlabel,
 )
-from harness.procedures.steps.base import MONITOR
 from harness.procedures.steps.clients import may_run
 from harness.procedures.steps.repair import keeps_majority, others_in_order, runs_well, stale_entries
 

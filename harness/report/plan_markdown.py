@@ -6,7 +6,6 @@ import re
 from collections.abc import Iterator
 from dataclasses import replace
 
-from harness.addons.runbooks.formats.exported_plans import plan_mark, step_mark
 from harness.cluster import ClusterView
 from harness.procedures.plan import Plan, StepForecast
 from harness.procedures.request import Wanted
@@ -24,6 +23,7 @@ from harness.procedures.steps import (
 )
 from harness.rehearsal.durations import durations, spoken
 from harness.report.plan_commands import CommandLine, typed_steps, undone
+from harness.report.plan_markers import plan_mark, step_mark
 from harness.report.text import check_lines
 from harness.report.wording import lowest_line, margin, safe_points, subject
 from harness.runner.runner import has_way_back

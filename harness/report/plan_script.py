@@ -12,7 +12,6 @@ from collections.abc import Iterable, Iterator, Sequence
 from functools import cache
 from importlib import resources
 
-from harness.addons.runbooks.formats.exported_plans import script_data
 from harness.cluster import CENTRAL, ClusterView, Fact, nb_leader
 from harness.cluster.run_record import RunRecord
 from harness.procedures.plan import Plan, StepForecast
@@ -21,6 +20,7 @@ from harness.procedures.steps import CheckDirectory, ForgetNode, ListPods, Phase
 from harness.procedures.steps.projection import foreseen
 from harness.rehearsal.durations import UNKNOWN, Durations
 from harness.report.plan_commands import PLACING, CommandLine, typed_steps, undone
+from harness.report.plan_markers import script_data
 from harness.report.plan_text import by_phase, head_lines, tolerance
 from harness.report.wording import safe_points, typed_on
 from harness.report.wrapping import folded, wrapped

@@ -16,26 +16,10 @@ from harness.procedures.plan import API_VERSION, Plan
 from harness.procedures.steps import Backup
 from harness.report.page import ASKED, Page, Run, Shown, Table
 from harness.report.wording import NO_QUORUM, margin, short_subject
+from harness.runner.end_check import EndLooks
 from harness.runner.recorder import Recorder
 from harness.runner.write_probe import Waits, not_measured
 from harness.util.quoting import clean
-
-
-@dataclass(frozen=True, slots=True)
-class EndLooks:
-    """The cluster at the end of a run: members and leader of each database, findings, broken properties. ``apart``:
-    rows of a cluster that was given up, and where they are.
-
-    ``unchecked``: databases whose rows could not be read, because no live member answered.
-    """
-
-    members: Mapping[str, tuple[str, ...]]
-    leaders: Mapping[str, str | None]
-    problems: tuple[str, ...]
-    violations: tuple[str, ...]
-    lost: tuple[str, ...]
-    unchecked: tuple[str, ...] = ()
-    apart: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)

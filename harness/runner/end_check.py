@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Iterator
-from dataclasses import replace
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass, replace
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, health
 from harness.cluster.addresses import split_list
@@ -12,11 +12,27 @@ from harness.cluster.client_history import History
 from harness.executor import LabExecutor, WaitTimeout
 from harness.invariants import EndState, Grade, Monitor, NoLostWrite, violations
 from harness.procedures.plan import Plan
-from harness.report.run_outcome import EndLooks
 from harness.runner.session import end_state
 
 SETTLES = 120.0
 """Cluster seconds that a finished run gets until every server is a voter that has caught up."""
+
+
+@dataclass(frozen=True, slots=True)
+class EndLooks:
+    """The cluster at the end of a run: members and leader of each database, findings, broken properties. ``apart``:
+    rows of a cluster that was given up, and where they are.
+
+    ``unchecked``: databases whose rows could not be read, because no live member answered.
+    """
+
+    members: Mapping[str, tuple[str, ...]]
+    leaders: Mapping[str, str | None]
+    problems: tuple[str, ...]
+    violations: tuple[str, ...]
+    lost: tuple[str, ...]
+    unchecked: tuple[str, ...] = ()
+    apart: tuple[str, ...] = ()
 
 
 def settle(executor: LabExecutor) -> None:

@@ -23,7 +23,7 @@ from harness.addons.runbooks.execution.script_run import Ran, inject, mend
 from harness.cluster.recording import Recording
 from harness.cluster.spec import ClusterSpec
 from harness.rehearsal.case import PlannedFault, Position
-from harness.report.run_outcome import EndLooks
+from harness.runner.end_check import EndLooks
 
 CHANGE = Asked(1.0, "DELETE a pod", "kubectl delete", 1)
 SEEN = Recording("sim", "done", (), 0.0, 0.0, (), (), {})

@@ -15,6 +15,7 @@ from support_messages import mentions
 
 from harness.cluster import CENTRAL, Database, NodeFiles, run_record
 from harness.cluster.client_history import Write
+from harness.cluster.names import MONITOR
 from harness.cluster.run_record import RunRecord
 from harness.errors import StepFailed
 from harness.executor import Reply
@@ -22,7 +23,6 @@ from harness.executors.base import Changer, is_rolling
 from harness.executors.kube import lease, pod_exec
 from harness.executors.kube.api import Failure
 from harness.procedures.steps import ClearFiles, ConfirmEnd, MoveMonitor, Remove, RollNextPod, Scale, StopCentral
-from harness.procedures.steps.base import MONITOR
 from harness.procedures.steps.projection import with_central, with_workload
 from harness.runner import journal
 from harness.runner import write_probe as cluster_writes

@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from fake_raft import commands, elections, membership, replication, server
+from fake_raft import commands, elections, reconfiguration, replication, server
 from fake_raft.messages import AppendRequest, Entry, VoteRequest
 from fake_raft.process import Process
 from fake_raft.state import LEADER, Peer, State
@@ -176,7 +176,7 @@ def serves_before_the_commit(patch: Patch) -> None:
 
 def ghost_is_replaced(patch: Patch) -> None:
     """A newcomer at the address of a member takes its place, in one change."""
-    usual = membership.change
+    usual = reconfiguration.change
 
     def change(s: State, peers: dict[str, Peer]) -> None:
         new = [peer for sid, peer in peers.items() if sid not in s.peers]
@@ -184,4 +184,4 @@ def ghost_is_replaced(patch: Patch) -> None:
         kept = {sid: peer for sid, peer in peers.items() if peer in new or peer.address not in addresses}
         usual(s, kept)
 
-    patch.setattr(membership, "change", change)
+    patch.setattr(reconfiguration, "change", change)

@@ -210,12 +210,6 @@ def test_every_module_keeps_the_rule(rule: Rule) -> None:
 
 # -- import cycles ---------------------------------------------------------------------------------------------------
 
-CIRCLES = {
-    ("fake_raft.membership", "fake_raft.replication"),
-    ("harness.executors.sim.container_runtime", "harness.executors.sim.ovn_central"),
-}
-"""Modules that import each other in a circle, as far as type checkers and functions go too."""
-
 Graph = dict[str, set[str]]
 
 
@@ -252,7 +246,7 @@ def circles(known: Graph) -> set[tuple[str, ...]]:
 
 
 def test_there_are_no_import_circles() -> None:
-    assert circles(graph()) == CIRCLES, "what two modules need of each other belongs into a third"
+    assert not circles(graph()), "move the definitions that these modules share into a lower module"
 
 
 def test_planted_circles_are_found() -> None:

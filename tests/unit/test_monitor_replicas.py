@@ -9,11 +9,11 @@ import pytest
 from support_views import healthy
 
 from harness.cluster import Database, Workload
+from harness.cluster.names import MONITOR
 from harness.cluster.spec import ClusterSpec
 from harness.executors.sim.executor import SimulatedExecutor
 from harness.procedures.repair import repair
 from harness.procedures.steps import ScaleMonitor
-from harness.procedures.steps.base import MONITOR
 
 NODE = "kube-ovn-control-plane3"
 

@@ -13,12 +13,13 @@ from support_messages import mentions
 from support_views import healthy, names_of
 
 from harness.cluster import Database
+from harness.cluster.names import MONITOR
 from harness.cluster.preflight import Check
 from harness.errors import BadInput
 from harness.procedures import documented, guarded
 from harness.procedures.plan import API_VERSION, Plan, load
 from harness.procedures.steps import Backup, Label, MoveMonitor, Remove, Scale, SetEnv, ShowStatus, Step, from_dict
-from harness.procedures.steps.base import MONITOR, REGISTRY
+from harness.procedures.steps.base import REGISTRY
 from harness.report.plan_commands import undone
 
 A, B, C, D = names_of(4)

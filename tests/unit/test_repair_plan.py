@@ -11,12 +11,12 @@ from support_messages import labeled, mentions
 from support_views import Cluster, healthy, names_of
 
 from harness.cluster import ClusterView, Database, Fact, Workload
+from harness.cluster.names import MONITOR
 from harness.errors import BadInput, NothingToDo
 from harness.procedures import documented
 from harness.procedures.plan import Plan, load
 from harness.procedures.repair import repair
 from harness.procedures.steps import AwaitReturn, Backup, RemoveStale, RestartPod, ScaleMonitor, SetAside
-from harness.procedures.steps.base import MONITOR
 from harness.report import json_data as data
 
 A, B, C, D = names_of(4)

@@ -35,12 +35,13 @@ from harness.report.plan_markdown import runbook
 from harness.report.plan_script import script
 from harness.report.plan_text import phases_of, plan_lines, tolerance
 from harness.report.run_live import LiveReporter, PlainReporter
-from harness.report.run_outcome import EndLooks, Outcome, outcome_data, outcome_lines
+from harness.report.run_outcome import Outcome, outcome_data, outcome_lines
 from harness.report.status import overview
 from harness.report.text import headline
 from harness.report.wording import margins, safe_points
 from harness.report.wrapping import folded, within_width
 from harness.runner import Progress
+from harness.runner.end_check import EndLooks
 from harness.util.quoting import clean, only_on
 
 A, B, C, D, E = names_of(5)

@@ -21,11 +21,10 @@ from harness.executors.sim.executor import SimulatedExecutor
 from harness.invariants import CATALOGUE, Grade
 from harness.invariants.actions import OPERATOR, Act
 from harness.procedures.plan import Plan
-from harness.report.run_outcome import EndLooks
 from harness.report.status import Change, overview
 from harness.report.text import status_lines
 from harness.report.wording import margins
-from harness.runner.end_check import judge, settle
+from harness.runner.end_check import EndLooks, judge, settle
 from harness.runner.recorder import Recorder
 from harness.runner.session import JudgedSession
 from harness.tape import Tape

@@ -11,8 +11,8 @@ from harness.addons.pasted.transcript import Section, Source, asked
 from harness.cluster import CENTRAL, Fact, Node, Pod, Workload, kube_objects, placement
 from harness.cluster import installation as deployed
 from harness.cluster.addresses import host_of, is_ip, join_list, split_list
+from harness.cluster.names import CONTROLLER, MONITOR
 from harness.errors import BadInput, Refused
-from harness.procedures.steps.base import CONTROLLER, MONITOR
 
 LABEL = ("kube-ovn/role", "master")
 DIRECTORY = "/etc/origin/ovn"

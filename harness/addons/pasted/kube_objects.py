@@ -18,8 +18,8 @@ from harness.addons.pasted.kubectl_tables import NodeRow, PodRow
 from harness.addons.pasted.transcript import Section, Source
 from harness.cluster import CENTRAL, Workload, kube_objects
 from harness.cluster.addresses import is_ip
+from harness.cluster.names import MONITOR
 from harness.cluster.object_names import is_label, is_object_name
-from harness.procedures.steps.base import MONITOR
 
 Object = Mapping[str, Any]
 T = TypeVar("T")

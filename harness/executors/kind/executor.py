@@ -22,6 +22,7 @@ from harness.cluster import Database, kube_objects
 from harness.cluster.addresses import split_list
 from harness.cluster.client_history import Client
 from harness.cluster.faults import Fault, FaultKind, FaultPlan
+from harness.cluster.names import CONTROLLER
 from harness.cluster.raft_events import RaftEvent
 from harness.cluster.recording import Letter
 from harness.cluster.spec import ClusterSpec
@@ -37,7 +38,6 @@ from harness.executors.ovsdb import jsonrpc, run_directories
 from harness.executors.ovsdb.client import ProcessClient
 from harness.executors.ovsdb.clock import RealClock
 from harness.executors.ovsdb.jsonrpc import all_markers
-from harness.procedures.steps import CONTROLLER
 
 T = TypeVar("T")
 

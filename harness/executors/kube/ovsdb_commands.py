@@ -16,13 +16,13 @@ from dataclasses import replace
 from pathlib import Path
 
 from harness.cluster import Database, Report, backup_file, raft_status
+from harness.cluster.names import COPY
 from harness.errors import Inconclusive, OvnswapError
 from harness.executor import Reply, said
 from harness.executors.kube import pod_exec
 from harness.executors.kube.api import Api
 from harness.executors.kube.memory_limit import FREE_MEMORY, LIMIT_MEMORY
 from harness.executors.kube.pod_exec import ExecResult, Job, Place, Verdict
-from harness.procedures.steps.command_lines import COPY
 from harness.util import private_files
 
 ANSWERS_WITHIN = 10

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Protocol
 
 from fake_kube import start_script as script
 from fake_kube.leader_checker import Peers
@@ -17,10 +17,19 @@ from harness.executors.sim.machine import MICRO, Machine
 
 if TYPE_CHECKING:
     from fake_kube.objects import Pod
-    from harness.executors.sim.container_runtime import ContainerRuntime
 
 LOOK_AGAIN = 0.25
 """Seconds between two checks of something that waits for a server."""
+
+
+class MachineNetwork(Protocol):
+    """The other machines of the cluster, as a container sees them."""
+
+    def at(self, address: str) -> Machine | None:
+        """Return the machine that has ``address``, if there is one."""
+
+    def reachable(self, source: Machine, target: Machine) -> bool:
+        """Return whether ``source`` can send a request to ``target`` and receive the response."""
 
 
 class Container(BaseContainer[Machine]):
@@ -29,7 +38,7 @@ class Container(BaseContainer[Machine]):
 
     def __init__(
         self,
-        machines: ContainerRuntime,
+        machines: MachineNetwork,
         machine: Machine,
         pod: Pod,
         profile: KubeOvnProfile,

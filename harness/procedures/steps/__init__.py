@@ -1,7 +1,8 @@
 """Steps: one class for each operator action."""
 
 from harness.cluster import CENTRAL
-from harness.procedures.steps.base import CONTROLLER, Phase, Problem, Step, from_dict
+from harness.cluster.names import CONTROLLER
+from harness.procedures.steps.base import Phase, Problem, Step, from_dict
 from harness.procedures.steps.clients import AwaitClients, MoveMonitor, RestartOutdated, ScaleMonitor
 from harness.procedures.steps.documented import (
     CheckDirectory,

@@ -18,9 +18,6 @@ from harness.errors import StepFailed
 from harness.executor import Executor, Reply
 from harness.util.quoting import word
 
-CONTROLLER = "kube-ovn-controller"
-MONITOR = "kube-ovn-monitor"
-
 REGISTRY: dict[str, type[Step]] = {}
 """Step classes by name, so that a saved plan can be read back."""
 

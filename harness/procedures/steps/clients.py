@@ -12,10 +12,11 @@ from dataclasses import dataclass
 from typing import ClassVar
 
 from harness.cluster import DATABASES, ClusterView, Fact, Pod, Workload, health, rollout_order
+from harness.cluster.names import MONITOR
 from harness.errors import StepFailed
 from harness.executor import Executor
 from harness.procedures.steps import command_lines as lines
-from harness.procedures.steps.base import MONITOR, Goal, Step, later
+from harness.procedures.steps.base import Goal, Step, later
 from harness.util.quoting import word
 
 SECONDS = 30.0

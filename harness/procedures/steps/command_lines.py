@@ -5,12 +5,9 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Fact, Node, Pod, nb_leader, rollout_order
+from harness.cluster.names import COPY
 from harness.procedures.steps.kubectl_ko import leader_label
 from harness.util.quoting import Expression, clean, only_on, word
-
-COPY = "ovnswap-copy"
-"""A directory below /etc/ovn for a copy that is just being made. What a broken connection leaves there goes with the
-next copy. That one gives the directory its x back, as Kube-OVN's start script took it (``chmod 600 /etc/ovn/*``)."""
 
 BEFORE_COST = r'kubectl version | grep -Eq "Server.*v1\.(1[0-9]|2[01])\."'
 """Whether the API server is older than 1.22; all releases of kubectl print its version in that line."""

@@ -7,7 +7,6 @@ edited commands are translated into steps, or reported as not understood.
 
 from __future__ import annotations
 
-import hashlib
 import itertools
 import json
 import re
@@ -26,13 +25,13 @@ from harness.addons.runbooks.formats.edited_commands import (
 from harness.cluster import ClusterView
 from harness.procedures.plan import Plan, Target
 from harness.procedures.steps import Step, from_dict
+from harness.report.plan_markers import STEP_CALL, compute_seal, hash_helpers, script_commands
 
 PLAN = re.compile(r"<!-- ovnswap plan (\{.*\}) -->")
 STEP = re.compile(r"<!-- ovnswap step (\{.*\}) -->")
 
 _DATA = re.compile(r"^#= ?(\S+)$", re.MULTILINE)
 """What a script says of its plan, for programs."""
-_CALL = re.compile(r"step (?P<number>\d+) (?P<arguments>.*)")
 MAX_EDITED_LINES = 60
 """Limit for the commands of an edited section, because finding the exported ones among them takes cubic time."""
 
@@ -73,63 +72,6 @@ def is_export(data: bytes) -> bool:
     """Whether ``ovnswap plan`` wrote it, as a page or as a script."""
     text = data.decode(errors="replace")
     return any(mark.search(text) for mark in (PLAN, _DIGEST_OF_SCRIPT, _DATA))
-
-
-def plan_mark(plan: Plan) -> str:
-    """What a runbook says of its plan, unseen."""
-    return f"<!-- ovnswap plan {_json({**_about(plan), 'steps': [step.as_dict() for step in plan.steps]})} -->"
-
-
-def _about(plan: Plan) -> dict[str, object]:
-    """All of a plan but its steps."""
-    return {key: value for key, value in plan.as_dict().items() if key in ("procedure", "verb", "old", "new", "order")}
-
-
-def step_mark(step: Step, typed: tuple[str, ...]) -> str:
-    """What a section says of its step, unseen; ``typed`` are its commands."""
-    data = step.as_dict()
-    return f"<!-- ovnswap step {_json({**data, 'seal': _seal(data, typed)})} -->"
-
-
-def script_data(plan: Plan, typed: Sequence[str], text: str) -> list[str]:
-    """The last lines of a script: its steps, each tied to its command in ``typed``, and the rest of ``text``."""
-    steps = [step.as_dict() for step in plan.steps]
-    sealed = [{**step, "seal": _seal(step, [call])} for step, call in zip(steps, typed, strict=True)]
-    data = json.dumps({**_about(plan), "steps": sealed, "rest": _rest(_commands(text))}, separators=(",", ":"))
-    data = data.replace(" ", "\\u0020")  # editors remove blanks at the end of a line
-    lines = [data[at : at + 76] for at in range(0, len(data), 76)]
-    return ["# The plan as data, for ovnswap lint, gate and rehearse:", *(f"#= {line}" for line in lines)]
-
-
-def _commands(text: str) -> list[tuple[int, str]]:
-    """(line, command) of a script's lines, folded ones in one piece; no comments."""
-    found: list[tuple[int, str]] = []
-    folded = False
-    for number, line in enumerate(text.splitlines(), 1):
-        if not folded and (not line.strip() or line.startswith("#")):
-            continue
-        piece = line.removesuffix("\\").strip()
-        if folded:
-            found[-1] = found[-1][0], f"{found[-1][1]} {piece}"
-        else:
-            found.append((number, piece))
-        folded = line.endswith("\\")
-    return found
-
-
-def _rest(commands: Sequence[tuple[int, str]]) -> str:
-    """Stands for all commands that are no step: the functions that steps call."""
-    text = "\n".join(line for _, line in commands if _CALL.fullmatch(line) is None)
-    return hashlib.blake2b(text.encode(), digest_size=6).hexdigest()
-
-
-def _seal(step: Mapping[str, object], typed: Sequence[str]) -> str:
-    """Ties a step to its commands, so that neither can be changed alone."""
-    return hashlib.blake2b(_json([step, *typed]).encode(), digest_size=6).hexdigest()
-
-
-def _json(data: object) -> str:
-    return json.dumps(data, sort_keys=True, ensure_ascii=True).replace(">", "\\u003e")
 
 
 Found = tuple[Plan, list[tuple[int, str]], list[Unclear]]
@@ -200,12 +142,14 @@ def _read_script(text: str, view: ClusterView | None) -> Found | None:
     steps: list[Step] = []
     at: list[tuple[int, str]] = []
     unclear: list[Unclear] = []
-    commands, original = _commands(text), [*map(from_dict, data["steps"])]
+    commands, original = script_commands(text), [*map(from_dict, data["steps"])]
     context = ExportContext.of("\n".join(command for _, command in commands), original)
     for line, command in commands:
-        if (call := _CALL.fullmatch(command)) is None:
+        if (call := STEP_CALL.fullmatch(command)) is None:
             continue
-        step = next((known[seal] for seal, one in plain.items() if seal == _seal(one, [call["arguments"]])), None)
+        step = next(
+            (known[seal] for seal, one in plain.items() if seal == compute_seal(one, [call["arguments"]])), None
+        )
         exported = dict(enumerate(original, start=1)).get(int(call["number"][:9]))
         try:
             found = (step,) if step is not None else translate_script_step(call["arguments"], context, exported)
@@ -214,7 +158,7 @@ def _read_script(text: str, view: ClusterView | None) -> Found | None:
         else:
             steps += found
             at += [(line, command)] * len(found)
-    if _rest(commands) != data["rest"]:
+    if hash_helpers(commands) != data["rest"]:
         unclear.append(Unclear(1, text.partition("\n")[0], "the functions as ovnswap plan wrote them: one is changed"))
     try:
         return _plan(data, steps, view, text.partition("\n")[0], unclear), at, unclear
@@ -242,7 +186,7 @@ def _section(
     of the section is translated.
     """
     mark, commands, title = _read_mark(lines), _typed(lines, number), lines[0].removeprefix("## ")
-    if mark is not None and mark[2] == _seal(mark[1], [text for _, text in commands]):
+    if mark is not None and mark[2] == compute_seal(mark[1], [text for _, text in commands]):
         return [(mark[0], number, title)], []
     if not commands and mark is None and any(STEP.fullmatch(line) or reaches_cluster(line) for line in lines):
         return [], [Unclear(number, lines[0], "the commands of this section in a fenced code block")]
@@ -268,7 +212,7 @@ def _find_exported(commands: Sequence[tuple[int, str]], data: Mapping[str, Any],
     """Return the indexes of the consecutive ``commands`` that match ``seal``. The range is empty if none do."""
     texts = [text for _, text in commands]
     spans = itertools.combinations(range(len(texts) + 1), 2)
-    return next((range(start, end) for start, end in spans if _seal(data, texts[start:end]) == seal), range(0))
+    return next((range(start, end) for start, end in spans if compute_seal(data, texts[start:end]) == seal), range(0))
 
 
 def _typed(lines: list[str], number: int) -> list[tuple[int, str]]:

@@ -1,0 +1,41 @@
+"""Applies pending membership changes on the leader, one at a time (ovsdb/raft.c, raft_run_reconfigure)."""
+
+from __future__ import annotations
+
+from fake_raft import elections
+from fake_raft.hash_order import bucket_order
+from fake_raft.messages import Entry
+from fake_raft.replies import add_server_reply, remove_server_reply
+from fake_raft.state import CAUGHT_UP, COMMITTING, REMOVE, STABLE, Peer, State
+
+
+def reconfigure(s: State) -> None:
+    """Finish what has been committed, then begin at most one further change: additions before removals."""
+    if s.log.config_after(s.commit):
+        return
+    for peer in s.peers.values():
+        if peer.phase == COMMITTING:
+            add_server_reply(s, peer.sid, success=True, comment="completed")
+            peer.phase = STABLE
+    if s.removing is not None:
+        gone, s.removing = s.removing, None
+        s.tend = True
+        remove_server_reply(s, gone.sid, gone.requester, success=True, comment="completed")
+    for sid in bucket_order(s.adding):
+        if s.adding[sid].phase == CAUGHT_UP:
+            joiner = s.adding.pop(sid)
+            joiner.phase = COMMITTING
+            change(s, {known: s.peers[known] for known in s.servers} | {sid: joiner})
+            return
+    for sid, peer in s.peers.items():
+        if peer.phase == REMOVE:
+            # Taken out before the entry is sent: the removed server never gets the entry that removes it.
+            s.removing = peer
+            change(s, {known: s.peers[known] for known in s.servers if known != sid})
+            return
+
+
+def change(s: State, peers: dict[str, Peer]) -> None:
+    """Put a configuration in force and propose it."""
+    s.set_peers(peers)
+    elections.propose(s, Entry(s.term, servers=s.servers))

@@ -1,0 +1,10 @@
+"""Names of workloads and directories that both the steps and the executors use."""
+
+CONTROLLER = "kube-ovn-controller"
+MONITOR = "kube-ovn-monitor"
+
+COPY = "ovnswap-copy"
+"""The temporary directory under /etc/ovn in which a database is copied.
+
+If a broken connection leaves it behind, the next copy removes it. That copy first restores the directory's execute
+permission, which Kube-OVN's start script removes with ``chmod 600 /etc/ovn/*``."""

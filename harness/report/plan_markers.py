@@ -1,0 +1,72 @@
+"""Embeds a plan as data in an exported runbook or script, so that ovnswap can read the export back and detect edits."""
+
+from __future__ import annotations
+
+import hashlib
+import json
+import re
+from collections.abc import Mapping, Sequence
+
+from harness.procedures.plan import Plan
+from harness.procedures.steps import Step
+
+STEP_CALL = re.compile(r"step (?P<number>\d+) (?P<arguments>.*)")
+
+
+def plan_mark(plan: Plan) -> str:
+    """Return the hidden Markdown comment that describes the plan."""
+    return f"<!-- ovnswap plan {_json({**_about(plan), 'steps': [step.as_dict() for step in plan.steps]})} -->"
+
+
+def _about(plan: Plan) -> dict[str, object]:
+    """Return the fields that identify the plan, without its steps."""
+    return {key: value for key, value in plan.as_dict().items() if key in ("procedure", "verb", "old", "new", "order")}
+
+
+def step_mark(step: Step, typed: tuple[str, ...]) -> str:
+    """Return the hidden Markdown comment that stores a step and the seal of its commands, ``typed``."""
+    data = step.as_dict()
+    return f"<!-- ovnswap step {_json({**data, 'seal': compute_seal(data, typed)})} -->"
+
+
+def script_data(plan: Plan, typed: Sequence[str], text: str) -> list[str]:
+    """Return the trailing comments of the script ``text``: each step, sealed with its command in ``typed``."""
+    steps = [step.as_dict() for step in plan.steps]
+    sealed = [{**step, "seal": compute_seal(step, [call])} for step, call in zip(steps, typed, strict=True)]
+    data = json.dumps(
+        {**_about(plan), "steps": sealed, "rest": hash_helpers(script_commands(text))}, separators=(",", ":")
+    )
+    data = data.replace(" ", "\\u0020")  # editors remove blanks at the end of a line
+    lines = [data[at : at + 76] for at in range(0, len(data), 76)]
+    return ["# The plan as data, for ovnswap lint, gate and rehearse:", *(f"#= {line}" for line in lines)]
+
+
+def script_commands(text: str) -> list[tuple[int, str]]:
+    """Return the line number and text of each command. Join continuation lines and skip comments."""
+    found: list[tuple[int, str]] = []
+    folded = False
+    for number, line in enumerate(text.splitlines(), 1):
+        if not folded and (not line.strip() or line.startswith("#")):
+            continue
+        piece = line.removesuffix("\\").strip()
+        if folded:
+            found[-1] = found[-1][0], f"{found[-1][1]} {piece}"
+        else:
+            found.append((number, piece))
+        folded = line.endswith("\\")
+    return found
+
+
+def hash_helpers(commands: Sequence[tuple[int, str]]) -> str:
+    """Return a checksum of the commands that are not steps, which are the helper functions."""
+    text = "\n".join(line for _, line in commands if STEP_CALL.fullmatch(line) is None)
+    return hashlib.blake2b(text.encode(), digest_size=6).hexdigest()
+
+
+def compute_seal(step: Mapping[str, object], typed: Sequence[str]) -> str:
+    """Return a checksum of a step and its commands, which detects an edit to either."""
+    return hashlib.blake2b(_json([step, *typed]).encode(), digest_size=6).hexdigest()
+
+
+def _json(data: object) -> str:
+    return json.dumps(data, sort_keys=True, ensure_ascii=True).replace(">", "\\u003e")
