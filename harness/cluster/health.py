@@ -12,10 +12,14 @@ from itertools import combinations
 
 from harness.cluster import DATABASES, ClusterView, Database, MemberStatus, ServerEntry
 from harness.cluster.addresses import host_of
+from harness.cluster.problem_tags import NoLeader, ProblemKind, StaleMembers, Unresponsive
+from harness.util.tagged_text import tag
 
 LAG = 16
 """Entries that a voter may be behind its leader and still count as caught up: as many as a busy client has on their
 way."""
+CHANGE_PENDING = "membership change pending"
+"""The phrase that identifies this problem where an error message quotes it, because a quotation has no tags."""
 
 
 def majority(members: int) -> int:
@@ -119,7 +123,7 @@ def leader_problems(view: ClusterView, database: Database, ignore: Iterable[str]
         going = [pair for pair in rivals(view, database) if host_of(pair[1].address) in ignore]
         leaders = [pair for pair in leaders if pair not in going]
     if not leaders:
-        return [f"{database} has no leader"]
+        return [tag(f"{database} has no leader", NoLeader(database))]
     if len(leaders) > 1:
         claims = ", ".join(f"{node} (term {status.term})" for node, status in leaders)
         return [f"{database}: more than one server calls itself leader: {claims}"]
@@ -131,7 +135,7 @@ def leader_problems(view: ClusterView, database: Database, ignore: Iterable[str]
         waiting = f"{leader.uncommitted} entries not committed, the first of its own term among them"
         found.append(f"{database} leader on {node} has {waiting if leader.uncommitted else 'written no entry yet'}")
     if leader.change_pending:
-        found.append(f"{database} leader on {node} has a membership change pending")
+        found.append(tag(f"{database} leader on {node} has a {CHANGE_PENDING}", ProblemKind.CHANGE_PENDING))
     return found
 
 
@@ -143,7 +147,7 @@ def doubled_hosts(view: ClusterView, database: Database) -> dict[str, int]:
 def duplicate_problems(view: ClusterView, database: Database, ignore: Iterable[str] = ()) -> list[str]:
     """:func:`doubled_hosts` in words."""
     return [
-        f"{database} has {count} servers configured at {host}: all but one are ghosts"
+        tag(f"{database} has {count} servers configured at {host}: all but one are ghosts", StaleMembers(host))
         for host, count in doubled_hosts(view, database).items()
         if host not in ignore
     ]
@@ -170,7 +174,7 @@ def server_problems(view: ClusterView, database: Database, entry: ServerEntry, l
     status = next((s for s in told if host_of(s.address) == host), None)
     if status is None:
         unheard = view.leader_is_derived(database) and view.report(database, view.name_at(host)) is None
-        return [] if unheard else [f"{database} server {entry.sid4} at {host} does not answer"]
+        return [] if unheard else [tag(f"{database} server {entry.sid4} at {host} does not answer", Unresponsive(host))]
     if not status.is_member:
         return [f"{database} server {entry.sid4} at {host} says: {status.status}"]
     if goes(view, host):

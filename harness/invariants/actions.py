@@ -18,6 +18,9 @@ judge."""
 OPERATOR = "operator"
 """The actor that follows the judged procedure. Second operators and automation have other names."""
 
+AUTOMATION = "automation"
+"""The actor that represents another controller, which kicks members independently of the procedure."""
+
 
 @dataclass(frozen=True, slots=True)
 class Act:

@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, ClassVar
 
 from harness.cluster import ClusterView, Database, NodeFiles
 from harness.cluster.client_history import History
+from harness.util.tagged_text import keep_tags
 
 if TYPE_CHECKING:
     from harness.invariants.actions import Act, Ending
@@ -50,7 +51,7 @@ class Violation:
 
     def __str__(self) -> str:
         when = f"{self.at:.0f} s: " if self.at is not None else ""
-        return f"{self.invariant}: {when}{self.text}"
+        return keep_tags(f"{self.invariant}: {when}{self.text}", self.text)
 
 
 class Grade(Enum):

@@ -5,8 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from harness.cluster import DATABASES, ClusterView, Database, MemberStatus, health
+from harness.cluster.problem_tags import ProblemKind
 from harness.invariants.actions import Ending
 from harness.invariants.base import EndState, Grade, Property
+from harness.util.tagged_text import tag
 
 RESUMES = 60.0
 """Cluster seconds from the end of faults until a client's write must have been acknowledged: a client tries again every
@@ -71,7 +73,7 @@ class Terminates(Property):
         if last is None or last.how == "done":
             return []
         if last.how != "refused":
-            return [f"neither done nor refused: {last.how}: {last.reason}"]
+            return [tag(f"neither done nor refused: {last.how}: {last.reason}", ProblemKind.INCOMPLETE_RUN)]
         leaderless = [database for database in DATABASES if end.view.leader(database) is None]
         return [f"refused, and {database} has no leader" for database in leaderless]
 

@@ -6,16 +6,19 @@ from collections.abc import Iterable
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, MemberStatus, ServerEntry, health, rollout_order
 from harness.cluster.addresses import host_of, split_list
+from harness.cluster.event_tags import Outage
 from harness.cluster.forecast import Standing
 from harness.cluster.health import majority
 from harness.cluster.nb_leader import is_membership_settled
+from harness.cluster.problem_tags import Mismatch, ProblemKind
 from harness.cluster.raft_status import TAKEN_ON
 from harness.cluster.rollout_order import BRAKE
 from harness.cluster.saved_fields import original_min_ready_seconds
-from harness.invariants.actions import Act, Ending
+from harness.invariants.actions import AUTOMATION, Act, Ending
 from harness.invariants.base import EndState, Grade, Property
 from harness.invariants.ghost_state import ServerHistory
 from harness.invariants.run_context import AFTERMATH
+from harness.util.tagged_text import tag
 
 
 def server_of(act: Act) -> ServerEntry | None:
@@ -160,7 +163,7 @@ class WorstMargin(Property):
     def _lost(self, at: float, database: Database, members: tuple[str, ...], up: frozenset[str]) -> None:
         """The majority is lost: find out whether the procedure is the cause."""
         words = f"{database}: {len(up & set(members))} of {len(members)} servers run: no majority"
-        self.world.hear(at, words)
+        self.world.hear(at, tag(words, Outage.NO_QUORUM))
         forgiven = self.world.forgiven
         spared = Standing(members, frozenset(members) - forgiven)
         if spared.margin < 0 or Standing(members, up | forgiven).margin >= 0:
@@ -407,6 +410,11 @@ class JoinedVotes(Property):
         return pair is None or pair[1].change_pending or not any(pod.ready for pod in pods)
 
 
+def _tag_mismatch(text: str, observed: Iterable[str], expected: Iterable[str]) -> str:
+    """Tag ``text`` with the addresses in which the two lists differ. A pod without an address does not count."""
+    return tag(text, Mismatch(frozenset(host for host in {*observed} ^ {*expected} if host)))
+
+
 class SameMembers(Property):
     id = "P8"
     statement = "On every member the configured servers are the expected addresses, each exactly once, in nb and in sb."
@@ -422,7 +430,8 @@ class SameMembers(Property):
                     yield f"{database} server at {host} does not answer"
                     continue
                 if (known := sorted(host_of(server.address) for server in status.servers)) != expected:
-                    yield f"{database} server at {host} knows {','.join(known)}, wanted {','.join(expected)}"
+                    text = f"{database} server at {host} knows {','.join(known)}, wanted {','.join(expected)}"
+                    yield _tag_mismatch(text, [host, *known], expected)
                 if not status.is_member:
                     yield f"{database} server at {host} says: {status.status}"
 
@@ -452,19 +461,21 @@ class AddressAgreement(Property):
             ]
             listed = sorted(split_list(workload.env.get(variable, "")))
             if variable in workload.env and listed != expected:
-                found.append(f"{workload.ref} has {variable} {','.join(listed)}, wanted {wanted}")
+                text = f"{workload.ref} has {variable} {','.join(listed)}, wanted {wanted}"
+                found.append(_tag_mismatch(text, listed, expected))
             elif old:
                 found.append(f"{len(old)} pods of {workload.ref} still run with other {variable}, first {old[0]}")
         labelled = sorted(node.address for node in end.view.labelled())
         if labelled != expected:
-            found.append(f"the label is on {','.join(labelled)}, wanted {wanted}")
+            found.append(_tag_mismatch(f"the label is on {','.join(labelled)}, wanted {wanted}", labelled, expected))
         pods = [p for p in end.view.pods_of(CENTRAL) if not p.terminating and p.phase in ("Running", "Pending")]
         ready = sorted(pod.address or "" for pod in pods if pod.ready)
         if ready != expected:
-            found.append(f"Ready ovn-central pods are at {','.join(ready)}, wanted {wanted}")
+            text = f"Ready ovn-central pods are at {','.join(ready)}, wanted {wanted}"
+            found.append(_tag_mismatch(text, ready, expected))
         central = end.view.workload(CENTRAL)
         if central is not None and central.replicas != len(expected):
-            found.append(f"{central.ref} has {central.replicas} replicas, wanted {len(expected)}")
+            found.append(tag(f"{central.ref} has {central.replicas} replicas, wanted {len(expected)}", Mismatch()))
         return found
 
 
@@ -518,7 +529,7 @@ class SerialActors(Property):
             is_other = (server.sid4, host) != (earlier.sid4, other)
             if actor != act.actor and is_other and not removed(act.view, database, earlier):
                 text = f"{act.actor} kicks {host} from {database} while {actor}'s kick of {other} is not committed"
-                self.broken(text, database)
+                self.broken(tag(text, ProblemKind.KICK_BY_AUTOMATION) if act.actor == AUTOMATION else text, database)
 
     def on_answer(self, act: Act, answer: str | None) -> None:
         if act.what == "kick" and act.database is not None and (answer is None or "removal" in answer):
@@ -618,7 +629,8 @@ class LastCopy(Property):
             return
         for database, rows in self.world.last_copies.items():
             if not any(rows <= copy for copy in self.world.copies(database)):
-                self.broken(f"{database}: {act} {TOOK_IT}", database, once=str(database))
+                text = tag(f"{database}: {act} {TOOK_IT}", ProblemKind.LAST_COPY_DESTROYED)
+                self.broken(text, database, once=str(database))
 
     def at_end(self, end: EndState) -> Iterable[str]:
         for database, rows in self.world.last_copies.items():

@@ -35,6 +35,7 @@ from harness.rehearsal.single_run import RunSummary
 from harness.rehearsal.statistics import Tally, cells
 from harness.rehearsal.worker_pool import WorkerKilled
 from harness.util.signals import Halted, Stop, breakable
+from harness.util.tagged_text import keep_tags
 
 STORIES = 5
 """Ways to fail that are shrunk and told in full."""
@@ -60,7 +61,7 @@ RUNS_PER_TIMED_RUN = 100
 """A small rehearsal times fewer runs, so that the estimate costs little compared with the rehearsal."""
 LONGEST_PAIRS = 3600.0
 """Seconds above which a run of all pairs must be given a limit by the user."""
-INTERRUPTED = "interrupted: what was tried until then counts"
+INTERRUPTED = receipt.INTERRUPTED
 
 
 @dataclass(frozen=True, slots=True)
@@ -364,7 +365,7 @@ def carry_out(asked: Request, digest: str, cases: Cases, stop: Stop, watcher: Wa
         total=cases.total,
         places=cases.places,
         seconds=time.monotonic() - began,
-        stopped=INTERRUPTED if stop.heard and not stopped.startswith(INTERRUPTED) else stopped,
+        stopped=INTERRUPTED if stop.heard and not receipt.is_interrupted(stopped) else stopped,
         cells=cases.cells,
         troubles=cases.troubles,
         backend=asked.backend,
@@ -461,7 +462,7 @@ def _try(asked: Request, cases: Cases, tally: Tally, sample: determinism.Sample,
             words.append(f"lost ({lost[0]}): {left}" if lost else f"lost with the processes that made them: {left}")
     if alone:
         words.append(f"no time to see whether {alone} bad runs end so by the fault alone: they count")
-    return "; ".join(words)
+    return keep_tags("; ".join(words), words[0]) if words else ""
 
 
 def _compared(summary: RunSummary, controls: Controls, stop: Stop) -> RunSummary | None:

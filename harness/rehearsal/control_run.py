@@ -26,9 +26,10 @@ from itertools import product
 
 from harness.cluster import ClusterView, Database
 from harness.cluster.faults import PROPERTIES
+from harness.cluster.problem_tags import ProblemKind
 from harness.cluster.spec import ClusterSpec
 from harness.executor import Executor
-from harness.invariants.procedure import TOOK_IT, RolloutRestored
+from harness.invariants.procedure import RolloutRestored
 from harness.procedures.plan import Plan
 from harness.procedures.request import Wanted, make
 from harness.procedures.steps import AwaitInOrder, ListPods, ResumeRollout, Step
@@ -41,6 +42,7 @@ from harness.rehearsal.faults.injection import AT_ONCE
 from harness.rehearsal.lab_setup import opened
 from harness.rehearsal.single_run import RunSummary, Verdict
 from harness.rehearsal.statistics import broken_by, kind_of
+from harness.util.tagged_text import has_tag
 
 LOOKS = Plan("control", "look", None, None, (ListPods(),), order="nothing is changed")
 SCHEDULES: tuple[tuple[int | None, bool], ...] = ((None, False), (None, True), (1, False), (1, True))
@@ -49,8 +51,6 @@ CHANGES = {"remove": -1, "add": 1}
 """What a verb does to the number of members."""
 AFTERWARDS = (fault_catalogue.OperatorFault.KICKS, *AT_ONCE)
 """Automation and people that come whether or not a procedure is at work."""
-BESIDE = ": automation kicks "
-"""In a reason of P11: automation came second."""
 
 FOLLOWS = {"S15": ("S17", "S18", "P14")}
 """Properties that a violation may bring along. With two clusters (S15) each lacks rows of the other, and chance decides
@@ -82,12 +82,12 @@ class Controls:
         case = summary.case
         if not summary.bad or len(case.hits) != 1 or len(summary.moments) != 1:
             return ""
-        if any(TOOK_IT in reason for reason in summary.reasons):
+        if any(has_tag(reason, ProblemKind.LAST_COPY_DESTROYED) for reason in summary.reasons):
             return ""  # that was an act of the procedure
         hit, moment = case.hits[0], summary.moments[0]
         trouble = fault_catalogue.named(hit.trouble)
         if trouble.hands is not None:
-            if all(BESIDE in reason for reason in summary.reasons):
+            if all(has_tag(reason, ProblemKind.KICK_BY_AUTOMATION) for reason in summary.reasons):
                 return f"{hit.trouble} kicks a member while a kick is under way, which nobody can foresee"
             steps = _steps(replace(case, hits=()))
             if trouble.hands is fault_catalogue.OperatorFault.HOLDS:  # the step before the rollout is let go for good

@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 from collections.abc import Mapping, Sequence
 from dataclasses import asdict, dataclass
+from enum import Enum, auto
 from typing import Any
 
 from harness import __version__
@@ -16,6 +17,7 @@ from harness.rehearsal.determinism import DeterminismCheck
 from harness.rehearsal.faults.catalogue import FAULTS
 from harness.rehearsal.single_run import Verdict
 from harness.rehearsal.statistics import Tally
+from harness.util.tagged_text import has_tag, tag
 
 KIND = "RehearsalReceipt"
 FORMAT = 2
@@ -113,12 +115,25 @@ def document(
     }
 
 
+class _StopCause(Enum):
+    INTERRUPT = auto()
+
+
+INTERRUPTED = tag("interrupted: what was tried until then counts", _StopCause.INTERRUPT)
+"""The reason for an early stop that the user requested."""
+
+
+def is_interrupted(stop_reason: str) -> bool:
+    """Return whether ``stop_reason`` is :data:`INTERRUPTED` or was derived from it."""
+    return has_tag(stop_reason, _StopCause.INTERRUPT)
+
+
 def verdict(tally: Tally, again: DeterminismCheck, stopped: str, cells: int = 0) -> str:
     """``failed`` if any run ended badly or was another one when it was made again, ``nothing`` if no run's fault had an
     effect or somebody has interrupted it before the first round was over, else ``passed``."""
     if tally.bad or again.differing:
         return "failed"
-    cut = stopped.startswith("interrupted") and extent_of(len(tally.tried), cells, stopped) == LESS
+    cut = is_interrupted(stopped) and extent_of(len(tally.tried), cells, stopped) == LESS
     return "passed" if tally.effective and not cut else "nothing"
 
 

@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 from harness.cluster import DATABASES, ClusterView, Database
+from harness.cluster.event_tags import Outage, StepEvent
 from harness.cluster.recording import Kind
 from harness.invariants.procedure import WorstMargin
 from harness.runner import Progress
 from harness.runner.recorder import Recorder
 from harness.runner.session import Observer
+from harness.util.tagged_text import tag
 
 
 class Timeline:
@@ -40,9 +42,12 @@ class Timeline:
         if self._recorder is not None:
             self._recorder.told(progress)
         if progress.kind == "started":
-            self.happened(progress.at, f"step {progress.number}: {progress.step.title}")
+            self.happened(
+                progress.at, tag(f"step {progress.number}: {progress.step.title}", StepEvent(progress.number))
+            )
         elif progress.kind == "failed":
-            self.happened(progress.at, f"step {progress.number} failed: {progress.text}")
+            text = f"step {progress.number} failed: {progress.text}"
+            self.happened(progress.at, tag(text, StepEvent(progress.number, failed=True)))
 
     def observe(self, view: ClusterView) -> None:
         """Add the time since the last look to the margin that held then, and write down what is new."""
@@ -62,5 +67,6 @@ class Timeline:
             pair = view.leader(database)
             leader = pair[0] if pair is not None else None
             if database in self._leaders and leader != self._leaders[database]:
-                self.happened(view.at, f"{database}: {leader or 'nobody'} leads", Kind.RAFT)
+                text = f"{database}: {leader} leads" if leader else tag(f"{database}: nobody leads", Outage.NO_LEADER)
+                self.happened(view.at, text, Kind.RAFT)
             self._leaders[database] = leader

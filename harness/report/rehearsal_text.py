@@ -8,15 +8,17 @@ from collections import Counter, deque
 from collections.abc import Iterator
 from typing import Any
 
+from harness.cluster.event_tags import is_step_start
 from harness.cluster.spec import ClusterSpec
 from harness.procedures.plan import API_VERSION
 from harness.rehearsal.campaign import STORIES, Cases, Rehearsal, Request, Words, spoken
 from harness.rehearsal.case import Case
 from harness.rehearsal.faults import catalogue as fault_catalogue
-from harness.rehearsal.receipt import FIRST_ROUND, again_data, extent_of, worst_data
+from harness.rehearsal.receipt import FIRST_ROUND, again_data, extent_of, is_interrupted, worst_data
 from harness.rehearsal.single_run import RunSummary, Verdict
 from harness.rehearsal.statistics import Failing, Tally
 from harness.util.quoting import clean
+from harness.util.tagged_text import keep_tags
 
 USUAL = ClusterSpec(members=3, spares=1)
 """The lab that is used without options."""
@@ -255,7 +257,7 @@ def _by(failing: Failing, *, details: bool = True) -> str:
 
 
 def verdict_line(found: Rehearsal) -> str:
-    head = "verdict: interrupted:" if found.stopped.startswith("interrupted") else "verdict:"
+    head = "verdict: interrupted:" if is_interrupted(found.stopped) else "verdict:"
     tally = found.tally
     if found.again.differing:
         many = f"{len(found.again.differing)} of {found.again.run} runs came out otherwise when made again"
@@ -308,7 +310,7 @@ def story_lines(summary: RunSummary) -> Iterator[str]:
     waiting: list[str] = []
     at_last = -1.0
     for at, words in (*summary.story, (-2.0, "")):
-        is_step = words.startswith("step ") and " failed: " not in words
+        is_step = is_step_start(words)
         if waiting and (at != at_last or not is_step):
             many = f"{waiting[0]} ... {waiting[-1]}" if len(waiting) > 1 else waiting[0]
             yield f"{at_last:7.1f} s  {clean(many)}"
@@ -316,7 +318,7 @@ def story_lines(summary: RunSummary) -> Iterator[str]:
         if is_step:
             waiting.append(words)
         elif words:
-            yield f"{at:7.1f} s  {clean(words)}"
+            yield keep_tags(f"{at:7.1f} s  {clean(words)}", words)
         at_last = at
     yield f"{'':9}  ends {SPOKEN[summary.verdict]}" + (f": {clean(summary.reasons[0])}" if summary.reasons else "")
 

@@ -20,7 +20,7 @@ from harness.executor import Executor, WaitTimeout
 from harness.procedures.diagnosis import forbidding
 from harness.procedures.plan import Plan, is_guarded, is_python_procedure, unknown_to_writers
 from harness.procedures.remedies import WaysOut
-from harness.procedures.steps import Backup, PauseRollout, ResumeRollout, Step
+from harness.procedures.steps import Backup, Kick, PauseRollout, Remove, ResumeRollout, Step
 from harness.procedures.steps.leadership import hand_over
 from harness.procedures.steps.rollout import hold
 from harness.runner.journal import Journal
@@ -72,7 +72,7 @@ class RunResult:
     @property
     def kicks(self) -> int:
         """How many membership changes servers have accepted; a replacement without any has done nothing."""
-        asked = [o for o in self.outcomes if o.outcome == "done" and type(o.step).__name__ in ("Kick", "Remove")]
+        asked = [o for o in self.outcomes if o.outcome == "done" and isinstance(o.step, Kick | Remove)]
         return sum(not outcome.reply or outcome.reply.startswith(TAKEN_ON) for outcome in asked)
 
 

@@ -9,6 +9,7 @@ import support_steps
 from support_messages import mentions, numbers_in
 from support_views import healthy
 
+from harness.cluster.problem_tags import ProblemKind
 from harness.cluster.spec import ClusterSpec
 from harness.procedures.request import Wanted, make
 from harness.procedures.steps import ResumeRollout
@@ -20,6 +21,7 @@ from harness.rehearsal.search import single_faults
 from harness.rehearsal.single_run import RunSummary, Verdict
 from harness.rehearsal.statistics import Tally
 from harness.report.rehearsal_text import SPOKEN, Rehearsal, Words, rehearsal_data, rehearsal_lines, verdict_line
+from harness.util.tagged_text import tag
 
 FIRST, SECOND, THIRD, SPARE = ("kube-ovn-control-plane" + digit for digit in ("", "2", "3", "4"))
 REMOVE, ADD, REPLACE = (
@@ -223,7 +225,7 @@ def test_a_new_cluster_on_an_empty_disk_is_laid_to_who_emptied_it() -> None:
         run = single_run.run(Case(Wanted("guarded", "recover", ""), lost, (PlannedFault.parse(hit),)))
         assert run.ends[-1] == "stopped", "it asks whose copy counts, and joins nobody to the empty cluster"
         assert where in controls.reason(run)
-        took = replace(run, reasons=(*run.reasons, "P14: 9 s: nb: found_cluster took the last copy"))
+        took = replace(run, reasons=(*run.reasons, tag("P14: 9 s: nb: any wording", ProblemKind.LAST_COPY_DESTROYED)))
         assert controls.reason(took) == ""
 
 

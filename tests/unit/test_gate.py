@@ -45,6 +45,7 @@ from harness.procedures import guarded
 from harness.rehearsal import single_run
 from harness.rehearsal.case import Case, PlannedFault
 from harness.rehearsal.lab_setup import opened
+from harness.rehearsal.receipt import INTERRUPTED
 from harness.rehearsal.single_run import Verdict
 from harness.report.page import render
 from harness.report.plan_markdown import runbook as markdown
@@ -151,7 +152,7 @@ def test_a_gate_that_tried_too_little_is_inconclusive(passed: GateResult) -> Non
     for found, why in (
         (replace(passed, stages=without), "no fault that was tried had an effect"),
         (replace(passed, stages=without[1:]), "not run to its end without a fault"),
-        (replace(passed, partial="interrupted: what was tried until then counts"), "interrupted"),
+        (replace(passed, partial=INTERRUPTED), "interrupted"),
     ):
         assert found.verdict == NOTHING
         first = gate_lines([found])[0]

@@ -12,7 +12,7 @@ from support_messages import mentions, numbers_in
 from harness import executors
 from harness.addons.gate.cluster_matrix import PROFILES
 from harness.addons.gate.engine import Settings
-from harness.addons.gate.excuses import NOT_DONE, excuse
+from harness.addons.gate.excuses import excuse
 from harness.addons.gate.result import FAILED, NOTHING, PASSED, ways
 from harness.addons.gate.script_stages import of_procedure
 from harness.addons.gate.stages import fits
@@ -20,9 +20,11 @@ from harness.addons.gate.subject import of_file
 from harness.addons.runbooks import reader as runbook
 from harness.addons.runbooks.execution.script_run import PLAYED
 from harness.addons.runbooks.lint import ERROR, lint
+from harness.cluster.problem_tags import ProblemKind
 from harness.rehearsal import single_run
 from harness.rehearsal.case import PlannedFault
 from harness.rehearsal.single_run import Verdict
+from harness.util.tagged_text import has_tag, tag
 
 RUNBOOKS = ROOT / "tests" / "runbooks" / "literal"
 HASTY = {"KICK-HEALTH", "SCALE-EARLY", "STALL", "NO-ROLLOUT-STATUS", "FILES-LEFT", "CLIENTS-FORGOTTEN"}
@@ -136,10 +138,10 @@ def test_a_repair_need_not_end_where_its_own_node_is_gone_for_good(
     case = replace(subject.case(shape), hits=(PlannedFault.parse(f"9:before:node-loss@{node}"),))
     run = single_run.run(case)
     assert case.wanted.node == "edge-b"
-    stuck = replace(run, verdict=Verdict.STUCK, reasons=(f"{NOT_DONE}: stopped: waited", *more))
+    stuck = replace(run, verdict=Verdict.STUCK, reasons=(tag("L2: stopped", ProblemKind.INCOMPLETE_RUN), *more))
     if node == "edge-b":
         assert run.verdict is Verdict.STUCK
-        assert all(reason.startswith(NOT_DONE) for reason in run.reasons)
+        assert all(has_tag(reason, ProblemKind.INCOMPLETE_RUN) for reason in run.reasons)
     (story,) = ways([("faults", shape, stuck)])
     only_for_repair = excuse(story, "repair", NoControls()) != excuse(story, "add", NoControls())
     assert only_for_repair == excused

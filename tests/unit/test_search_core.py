@@ -13,6 +13,7 @@ from support_messages import mentions
 from harness import executors
 from harness.cluster import ClusterView, health
 from harness.cluster.faults import Fault, FaultKind
+from harness.cluster.problem_tags import Mismatch
 from harness.cluster.spec import ClusterSpec
 from harness.procedures.request import Wanted
 from harness.rehearsal import single_run
@@ -23,6 +24,7 @@ from harness.rehearsal.search import shrink
 from harness.rehearsal.single_run import RehearsalRun, Verdict
 from harness.report.rehearsal_text import Words, replay
 from harness.tape import Edit
+from harness.util.tagged_text import tag
 
 FIRST, SECOND, LEAVER = "kube-ovn-control-plane", "kube-ovn-control-plane2", "kube-ovn-control-plane3"
 SPARE = "kube-ovn-control-plane4"
@@ -123,8 +125,8 @@ def test_who_stays_cut_off_is_cut_off_again_and_nobody_else() -> None:
         (f"L2: neither done nor refused: stopped: {SECOND} does not answer", FIRST, False),
         ("P8: nb server at 172.18.0.4 does not answer", SECOND, True),
         ("nb has no leader", SECOND, False),
-        ("P9: Ready ovn-central pods are at 172.18.0.3, wanted 172.18.0.3,172.18.0.4", SECOND, True),
-        ("P9: the label is on 172.18.0.3,172.18.0.5, wanted 172.18.0.3,172.18.0.4", SECOND, False),
+        (tag("P9: a pod is missing", Mismatch(frozenset({"172.18.0.4"}))), SECOND, True),
+        (tag("P9: 172.18.0.4 has no label", Mismatch(frozenset({"172.18.0.4", "172.18.0.5"}))), SECOND, False),
         (f"nb leader on {FIRST} has a membership change pending", SPARE, True),
         (f"nb leader on {FIRST} has a membership change pending", SECOND, False),
     ],
@@ -145,8 +147,8 @@ def ipv6(text: str) -> str:
         ("P8: nb server at fd00:10::4 does not answer", SECOND, True),
         ("P8: nb server at fd00:10::41 does not answer", SECOND, False),
         ("P8: nb server at fd00:10::4:1 does not answer", SECOND, False),
-        ("P9: Ready ovn-central pods are at fd00:10::3, wanted fd00:10::3,fd00:10::4", SECOND, True),
-        ("P9: the label is on fd00:10::3,fd00:10::5, wanted fd00:10::3,fd00:10::4", SECOND, False),
+        (tag("P9: a pod is missing", Mismatch(frozenset({"fd00:10::4"}))), SECOND, True),
+        (tag("P9: fd00:10::4 has no label", Mismatch(frozenset({"fd00:10::4", "fd00:10::5"}))), SECOND, False),
     ],
 )
 def test_it_may_name_an_ipv6_address(words: str, left: str, excused: bool) -> None:

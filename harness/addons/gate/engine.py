@@ -21,13 +21,16 @@ from harness.addons.gate.subject import Subject
 from harness.addons.runbooks import reader as runbook
 from harness.addons.runbooks.lint import CAUSES, lint
 from harness.cluster import Versions
+from harness.cluster.event_tags import StepEvent
 from harness.rehearsal import single_run, worker_pool
 from harness.rehearsal.case import Case
 from harness.rehearsal.control_run import Controls
 from harness.rehearsal.corpus import Entry
+from harness.rehearsal.receipt import INTERRUPTED
 from harness.rehearsal.single_run import RunSummary, Verdict
 from harness.rehearsal.statistics import cells
 from harness.util.signals import Halted, breakable
+from harness.util.tagged_text import find_tag
 
 Run = tuple[str, ClusterVariant, RunSummary]
 Tell = Callable[[str, int, int], None]
@@ -123,7 +126,7 @@ class StageRuns:
             bad += fails(summary, tried.shape)
             self._tell(tried.stage, len(self._runs), bad)
         if self._settings.stopped():
-            self._partial = "interrupted: what was tried until then counts"
+            self._partial = INTERRUPTED
         elif self._handed or len(self._whole) < len(self._stages) or not all(self._whole.values()):
             budget, runs = self._settings.budget, self._settings.runs
             spent = budget is not None and (runs is None or self._settings.over(self._began))
@@ -181,11 +184,9 @@ def _line(subject: Subject, story: Story) -> int:
     if not subject.file:
         return 0
     when = re.search(r"(\d+) s: ", story.shortest.reasons[0])
-    begun = [
-        words for at, words in story.shortest.story if words.startswith("step ") and not (when and at > int(when[1]))
-    ]
+    events = (find_tag(words, StepEvent) for at, words in story.shortest.story if not (when and at > int(when[1])))
     book, view = subject.book(story.shape)
-    steps = [book.steps[at - 1] for words in begun if (at := int(words.split()[1].rstrip(":"))) <= len(book.steps)]
+    steps = [book.steps[event.number - 1] for event in events if event is not None and event.number <= len(book.steps)]
     if story.shortest.case.hits and story.verdict is not Verdict.UNSAFE:
         return steps[-1].line if steps else subject.line  # there it got stuck
     causes = [one.line for one in lint(book, view) if one.rule in CAUSES and not story.shortest.case.hits]

@@ -3,13 +3,12 @@
 from __future__ import annotations
 
 from harness.addons.gate.result import Story
+from harness.cluster.problem_tags import ProblemKind
 from harness.rehearsal.control_run import Controls
 from harness.rehearsal.faults import catalogue as fault_catalogue
 from harness.rehearsal.faults.catalogue import OperatorFault
 from harness.rehearsal.single_run import Verdict
-
-NOT_DONE = "L2: neither done nor refused"
-"""The words for a run that stopped half-way. Anything else that is wrong at its end has words of its own."""
+from harness.util.tagged_text import has_tag
 
 
 def excuse(story: Story, verb: str, controls: Controls | None = None) -> str:
@@ -28,6 +27,7 @@ def excuse(story: Story, verb: str, controls: Controls | None = None) -> str:
     if hands is not None:
         return ""
     # The pod of a dead node stays until its kubelet answers (Kubernetes documentation, Pod Lifecycle).
-    if verb == "repair" and is_lost and is_own and all(reason.startswith(NOT_DONE) for reason in run.reasons):
+    is_only_incomplete = all(has_tag(reason, ProblemKind.INCOMPLETE_RUN) for reason in run.reasons)
+    if verb == "repair" and is_lost and is_own and is_only_incomplete:
         return "the node that is repaired lost its power for good: no repair can be done, and nothing else is wrong"
     return (controls or Controls()).reason(run)

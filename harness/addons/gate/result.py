@@ -10,7 +10,7 @@ from harness.addons.gate.subject import Subject
 from harness.addons.runbooks.lint import CAUSES, ERROR, Finding
 from harness.cluster.preflight import INTEGRITY_CHECK_RELEASES
 from harness.cluster.recording import Recording
-from harness.rehearsal.receipt import EXTENTS, extent_of
+from harness.rehearsal.receipt import EXTENTS, extent_of, is_interrupted
 from harness.rehearsal.single_run import RunSummary, Verdict
 from harness.rehearsal.statistics import kind_of
 
@@ -170,7 +170,7 @@ class GateResult:
             )
         if self.subject.ends:
             return f"line {self.subject.ends} can't be tried, and what follows it rests on it"
-        if self.partial.startswith("interrupted"):
+        if is_interrupted(self.partial):
             return "it was interrupted"
         effective = {stage.name: stage.tried - stage.void for stage in self.stages}
         more = f" ({self.partial}: allow more)" if self.partial else ""

@@ -15,6 +15,7 @@ from harness.cluster import ClusterView
 from harness.cluster.recording import Attempt, Recording
 from harness.procedures.plan import Plan
 from harness.rehearsal.rebind import match_nodes
+from harness.util.tagged_text import keep_tags
 
 _NAME_OR_ADDRESS = re.compile(r"\w(?:[\w.-]*\w)?")
 
@@ -45,7 +46,7 @@ class RunbookNames:
         return cls(names, f"the replay uses the lab's nodes: {', '.join(roles)}")
 
     def text(self, message: str) -> str:
-        return _NAME_OR_ADDRESS.sub(lambda match: self.names.get(match[0], match[0]), message)
+        return keep_tags(_NAME_OR_ADDRESS.sub(lambda match: self.names.get(match[0], match[0]), message), message)
 
     def finding(self, finding: Finding) -> Finding:
         return replace(finding, seen=self.text(finding.seen), fix=self.text(finding.fix))

@@ -18,6 +18,7 @@ from harness.cluster.addresses import host_of, split_list
 from harness.cluster.database_copy import kept_back, unread_files
 from harness.cluster.forecast import Forecast, Impact
 from harness.cluster.health import majority
+from harness.cluster.problem_tags import ProblemKind, StaleMembers
 from harness.cluster.view import MemberStatus, ServerEntry
 from harness.errors import StepFailed
 from harness.executor import Executor, Reply, WaitTimeout
@@ -26,6 +27,7 @@ from harness.procedures.steps.base import Goal, Phase, Problem, Step, later
 from harness.procedures.steps.leadership import hand_over, leader_hosts, needed
 from harness.procedures.steps.manual import await_gone
 from harness.util.quoting import clean, word
+from harness.util.tagged_text import has_tag
 
 COMES_BACK = 60.0
 """Cluster seconds that servers which do not answer get to start by themselves: a kubelet restarts them at once."""
@@ -71,12 +73,12 @@ def asked_by(view: ClusterView, host: str) -> frozenset[str] | None:
 def others_in_order(view: ClusterView, database: Database, host: str, anew: tuple[str, ...] = ()) -> Problem | None:
     """Why the other members of ``database`` can't be asked for a change, or do without the server at ``host``. Those at
     ``anew`` start anew like it, and may be in any state."""
-    ghosts = tuple(f"configured at {one}: all but one are ghosts" for one in (host, *anew))
-    found = [one for one in health.problems(view, database, ignore=(host, *anew)) if not one.endswith(ghosts)]
+    stale = [StaleMembers(one) for one in (host, *anew)]
+    found = [one for one in health.problems(view, database, ignore=(host, *anew)) if not has_tag(one, *stale)]
     if (pair := view.leader(database)) is not None and not pair[1].removing:
         changing = [one.address for one in pair[1].adding] + [one.address for one in pair[1].servers if one.phase]
         if all(host_of(address) in (host, *anew) for address in changing):  # the leader waits for no other server
-            found = [one for one in found if not one.endswith("a membership change pending")]
+            found = [one for one in found if not has_tag(one, ProblemKind.CHANGE_PENDING)]
     return Problem(found[0], why="a member is only let go while all others are in order") if found else None
 
 

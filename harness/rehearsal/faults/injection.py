@@ -20,7 +20,7 @@ from harness.cluster.recording import Kind
 from harness.errors import BadInput, Inconclusive, StepFailed
 from harness.executor import LabExecutor, WaitTimeout
 from harness.executors.base import ROLLING, is_rolling
-from harness.invariants.actions import CHANGES
+from harness.invariants.actions import AUTOMATION, CHANGES
 from harness.procedures.plan import is_guarded
 from harness.procedures.request import Wanted, make
 from harness.rehearsal.case import Case, PlannedFault, Position
@@ -455,7 +455,7 @@ class FaultInjector(ExecutorWrapper):
             self._world.excuse(self._lab.now())  # a rollout that no operator steers any more
 
     def _kick(self, injected: InjectedFault) -> None:
-        if self._before_all.kick_strangers(Session(self._lab, self._observer, "automation")):
+        if self._before_all.kick_strangers(Session(self._lab, self._observer, AUTOMATION)):
             injected.changed = True
             self._timeline.happened(self._lab.now(), "automation kicks who is not in its list", Kind.HANDS)
             self._world.excuse(self._lab.now())

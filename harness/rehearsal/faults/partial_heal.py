@@ -16,6 +16,8 @@ from harness.cluster import DATABASES, ClusterView, Database, health
 from harness.cluster.addresses import host_of, mentioned
 from harness.cluster.faults import LASTING, PROPERTIES, Fault, FaultKind
 from harness.cluster.health import majority
+from harness.cluster.problem_tags import Mismatch
+from harness.util.tagged_text import find_tag
 
 CHOICE = "core: left broken"
 """The name of this choice on the tape: an index into :func:`spare_sets`; 0 heals everything."""
@@ -80,11 +82,10 @@ def excuses(view: ClusterView, left: Sequence[str], newcomer: str, words: Sequen
 
 def _waits_for(view: ClusterView, left: Sequence[str], newcomer: str, words: str) -> str:
     nodes = [node for node in view.nodes if node.name in left]
-    told, wanted, want = words.partition(", wanted ")
-    if wanted:  # two lists of addresses that differ only in broken nodes
-        apart = {*mentioned(told)} ^ {*mentioned(want)}
+    if (mismatch := find_tag(words, Mismatch)) is not None:  # The lists may differ only in broken nodes.
+        apart = mismatch.hosts
         return next((n.name for n in nodes if n.address in apart), "") if apart <= {n.address for n in nodes} else ""
-    if "membership change pending" in words and newcomer in left:
+    if health.CHANGE_PENDING in words and newcomer in left:
         return newcomer
     addresses = mentioned(words)
     named = [node for node in nodes if re.search(rf"(?<![\w.-]){re.escape(node.name)}(?![\w-]|\.\d)", words)]

@@ -11,6 +11,7 @@ import jinja2
 from markupsafe import Markup
 
 from harness.cluster import DATABASES
+from harness.cluster.event_tags import is_step_start
 from harness.cluster.recording import Kind, Recording
 from harness.report.page.spacetime import diagrams
 from harness.report.page.svg import clock
@@ -117,7 +118,7 @@ class Panel:
 def _panel(shown: Shown) -> Panel:
     recording, history = shown.recording, shown.recording.history
     story = []  # (time, kind, words) of every mark; steps that took no time are one line
-    steps = {mark for mark in recording.marks if mark.words.startswith("step ") and " failed: " not in mark.words}
+    steps = {mark for mark in recording.marks if is_step_start(mark.words)}
     for (at, are_steps), told in groupby(recording.marks, lambda one: (one.at, one.kind is Kind.RUN and one in steps)):
         marks = list(told)
         if are_steps and len(marks) > 2:

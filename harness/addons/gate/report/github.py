@@ -6,20 +6,20 @@ and one that is larger is not shown at all).
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterator, Sequence
 from html import escape
 
 from harness.addons.gate.report.text import TOLD, figures_line, headline, not_run, real_lines, replay_line, spoken
 from harness.addons.gate.result import GateResult
 from harness.addons.runbooks.lint import ERROR, WARNING, Finding
+from harness.cluster.event_tags import Outage
 from harness.report.rehearsal_text import story_lines
 from harness.util.quoting import clean
+from harness.util.tagged_text import has_tag, keep_tags
 
 SUMMARY_LIMIT = 1024 * 1024
 """Bytes of a step's summary."""
 CUT = "\n\n(cut off here: the summary of a step has at most 1 MiB; the report has all)\n"
-BAD_SIGN = re.compile(r": (?:no(?:body leads| majority)$|writes stop)")
 FEW = 3
 """Lines of a story in an annotation."""
 LONGEST_MESSAGE = 4000
@@ -34,8 +34,8 @@ def annotated(all_found: Sequence[GateResult]) -> Iterator[str]:
     for found in all_found:
         yield from (_finding_annotation(found, cause) for cause in found.causes)
         for story in found.stories[:1]:
-            happened = [line.strip() for line in story_lines(story.shortest)][:-1]
-            first = next((at for at, line in enumerate(happened) if BAD_SIGN.search(line)), len(happened) - 1)
+            happened = [keep_tags(line.strip(), line) for line in story_lines(story.shortest)][:-1]
+            first = next((at for at, line in enumerate(happened) if has_tag(line, *Outage)), len(happened) - 1)
             more = len(found.stories) - 1
             lines = [headline(story), *happened[max(0, first + 1 - FEW) : first + 1]]
             lines += [f"and {more} more way{'s' * (more > 1)} to fail: see the summary"] if more else []

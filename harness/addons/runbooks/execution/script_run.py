@@ -34,7 +34,9 @@ from harness.addons.runbooks.execution.program import home_of as home_of  # noqa
 from harness.addons.runbooks.formats.source_file import moved as at_home
 from harness.addons.runbooks.player import LARGEST, READS, Player
 from harness.cluster import DATABASES, ClusterView, Database
+from harness.cluster.event_tags import Outage
 from harness.cluster.faults import ENDS, PROPERTIES, Fault, FaultKind, FaultPlan, TimedFault
+from harness.cluster.problem_tags import NoLeader, ProblemKind, Unresponsive
 from harness.cluster.recording import Kind, Margin, Recording
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput, WaitTimeout
@@ -49,6 +51,7 @@ from harness.rehearsal.verdict import Verdict
 from harness.tape import Tape
 from harness.util import extras
 from harness.util.bounded_read import read_tail
+from harness.util.tagged_text import has_tag, tag
 
 if TYPE_CHECKING:
     from harness.addons.lab.server.app import ApiServer
@@ -122,31 +125,34 @@ class Ran:
         if not self.hurt or self.warned:
             lowest = self.judged.lowest.items()
             found += [
-                f"{name} loses its majority" for name, value in lowest if value < 0 and name not in self.leaderless
+                tag(f"{name} loses its majority", ProblemKind.QUORUM_LOST)
+                for name, value in lowest
+                if value < 0 and name not in self.leaderless
             ]
         if self.misled < math.inf:
             margins = self.judged.recording.margins.values()
             before = any(one.servers in NO_MAJORITY and one.at <= self.misled for of in margins for one in of)
             return tuple(found) if before else ()
-        awaited = list[str]()
+        awaited = list[NoLeader | Unresponsive]()
         if self.hurt and self.code:  # it has stopped within a recovery or between two kicks, where its author can go on
-            awaited += [f"{database} has no leader" for database in self.leaderless]
-            awaited += [f" {kick.address} does not answer" for one in self.changes for kick in kicks(one, self.first)]
+            awaited += [NoLeader(Database(name)) for name in self.leaderless]
+            awaited += [Unresponsive(kick.address) for one in self.changes for kick in kicks(one, self.first)]
         # P6 asks that the old server at an address is kicked first: a cluster that is built anew never had it.
         broken = [one for one in end.violations if not (self.leaderless and one.startswith("P6: "))]
-        left = [*broken, *(one for one in end.problems if not one.endswith(tuple(awaited)))]
+        left = [*broken, *(one for one in end.problems if not has_tag(one, *awaited))]
         endless = self.code is None and bool(found or left or not self.hurt)  # waiting for a lost node does no harm
         unfinished = not self.hurt and all(one.startswith("P9: ") for one in left)  # its later steps would end that
-        ends = ["the script does not end"] * endless
+        ends = [tag("the script does not end", ProblemKind.SCRIPT_FAILED)] * endless
         found += [*ends, *left] if unfinished else [*left, *ends]
         if self.code and not self.hurt and not self.refused:
-            found.append(f"the script ends with exit code {self.code}, though nothing went wrong")
+            text = f"the script ends with exit code {self.code}, though nothing went wrong"
+            found.append(tag(text, ProblemKind.SCRIPT_FAILED))
         return tuple(found)
 
     @property
     def harm(self) -> bool:
         """Whether something is wrong with the cluster."""
-        return any(not one.startswith("the script ") for one in self.faults)
+        return any(not has_tag(one, ProblemKind.SCRIPT_FAILED) for one in self.faults)
 
     @property
     def stall(self) -> tuple[float, str] | None:
@@ -154,7 +160,7 @@ class Ran:
         databases = () if self.hurt or self.leaderless or self.faults else DATABASES
         stalls = [(b - a, a, db) for db in databases for a, b in self.judged.history.stalls(db, LONGEST_STALL)]
         seconds, at, database = max(stalls, default=(0.0, 0.0, None))
-        return (at, f"{database}: writes stop for {seconds:.0f} s") if database else None
+        return (at, tag(f"{database}: writes stop for {seconds:.0f} s", Outage.STALL)) if database else None
 
     @property
     def story(self) -> tuple[tuple[float, str], ...]:
@@ -166,13 +172,14 @@ class Ran:
             for before, one in pairwise(margins):
                 lost = one.servers in NO_MAJORITY
                 if lost != (before.servers in NO_MAJORITY):
-                    told.append((one.at, f"{database}: {'no majority' if lost else 'a majority again'}"))
+                    text = f"{database}: {'no majority' if lost else 'a majority again'}"
+                    told.append((one.at, tag(text, Outage.NO_QUORUM) if lost else text))
         told += [self.stall] if self.stall else []
         return tuple(sorted(told))
 
     @property
     def lost_majority(self) -> bool:
-        return any(one.endswith("loses its majority") for one in self.faults)
+        return any(has_tag(one, ProblemKind.QUORUM_LOST) for one in self.faults)
 
     @property
     def waits(self) -> int:
@@ -182,7 +189,7 @@ class Ran:
     @property
     def blamed(self) -> Asked | None:
         """The last change before the first thing that is wrong; where only the script fails, its last command."""
-        bad = [at for at, words in self.story if words.endswith(": no majority") and not self.leaderless]
+        bad = [at for at, words in self.story if has_tag(words, Outage.NO_QUORUM) and not self.leaderless]
         bad += [float(when[1]) for fault in self.faults if (when := re.match(r"\w+: (\d+) s: ", fault))]
         bad += [self.stall[0] + 2 * TAKES] if self.stall else []  # the next write waits
         if self.code != 0 and not bad and self.last is not None and self.last.line:
