@@ -1,4 +1,11 @@
-"""OVSDB's clustered database (raft) as a pure state machine, with a virtual clock, network and disks."""
+"""A model of OVSDB's Raft implementation: a pure state machine with a virtual clock, network and disks.
+
+A server maps each event to a list of effects and does no I/O. The caller supplies every nondeterministic choice, so a
+run can be repeated exactly. The package needs only the standard library.
+
+Start with ``server.py``, then read ``process.py``, which runs a server on a clock, a network and a disk. ``README.md``
+lists the differences between OVS releases and explains how to add a release.
+"""
 
 from contextlib import suppress
 from importlib import import_module

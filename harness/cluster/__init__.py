@@ -1,6 +1,10 @@
-"""What is known of a cluster: frozen values, and questions about them that nobody has to be asked for.
+"""Immutable descriptions of a cluster, and pure functions that evaluate them.
 
-The values themselves are offered here; each question has a module of its own, such as :mod:`harness.cluster.health`.
+Nothing here queries or changes a cluster. A :class:`ClusterView` comes from an executor or from
+:mod:`harness.addons.pasted`, and :mod:`harness.procedures` turns it into findings and plans.
+
+Start with ``view.py``, whose types this package exports. ``health.py`` decides whether a database is healthy,
+``forecast.py`` predicts how each step affects quorum, and ``spec.py`` describes a lab to create.
 """
 
 from harness.cluster.view import CENTRAL as CENTRAL

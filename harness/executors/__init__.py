@@ -1,6 +1,14 @@
-"""Makes labs; one package for each backend. :func:`harness.executors.kube.connect` opens a real cluster.
+"""The implementations of :class:`harness.executor.Executor`, with one subpackage per backend.
 
-Backends are imported when they are asked for, so that ``sim`` needs nothing but this package.
+``kube`` and ``kind`` use a real API server. ``sim`` runs simulated servers, and ``ovsdb`` real ovsdb-server processes,
+as the pods of :mod:`fake_kube`. All four share the code that reads and changes Kubernetes objects.
+
+:func:`create` creates a lab, and :func:`harness.executors.kube.connect` opens an existing cluster. Backends are
+imported on demand, so ``sim`` works without the dependencies of the others.
+
+Start with ``backend.py``, which lists what a backend must provide. Then read the shared code in ``base.py``, and the
+``executor.py`` of a backend. The main tests are ``tests/operate/test_one_door.py`` and
+``tests/unit/test_kube_changes.py``.
 """
 
 from __future__ import annotations

@@ -1,4 +1,11 @@
-"""Properties of a cluster and of what is done to it: id, statement, source, and what each listens to."""
+"""The properties that every run must satisfy, and the monitor that checks them on every backend.
+
+Each property is a class with an ID, a statement and a source. The IDs start with S for Raft safety, P for procedure
+rules, L for liveness and M for the validity of the run itself.
+
+Start with ``base.py``, which lists the events that a property can observe, then read ``monitor.py``. ``README.md`` has
+the table of all properties.
+"""
 
 from collections.abc import Iterable
 

@@ -1,1 +1,9 @@
-"""One run of a procedure with faults, and the verdict on it."""
+"""Rehearsals: many runs of a plan in a lab, with injected faults and a verdict for each run.
+
+``faults`` defines and injects the faults. ``search`` chooses the cases to run and shrinks the failing ones.
+:mod:`harness.scenario` is the equivalent for pytest.
+
+Start with ``single_run.py``, which runs one case, and ``verdict.py``, which evaluates it. ``campaign.py`` runs a whole
+rehearsal. ``worker_pool.py`` starts the worker processes, and stops them however the rehearsal ends. The main tests are
+``tests/unit/test_search.py`` and ``tests/unit/test_rehearse_library.py``.
+"""

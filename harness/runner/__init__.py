@@ -1,4 +1,15 @@
-"""Carrying out a plan: step by step, recorded, watched, and resumed where it stopped."""
+"""Execution of one plan on an executor.
+
+The runner skips steps that are already done, waits for each precondition, performs the action and waits for its result.
+An interrupted run therefore resumes from the cluster's actual state.
+
+Start with ``runner.py``. ``session.py`` passes each poll and each change to the monitor of :mod:`harness.invariants`,
+``journal.py`` records the run, and ``end_check.py`` checks the final state. The main tests are
+``tests/unit/test_runner.py`` and ``tests/operate``.
+
+On a real cluster, ``write_probe.py`` measures write stalls with a test write every 2 s. Before Kube-OVN v1.13, the
+interval is at least 10 s, because ovn-northd in those releases recomputes all flows after every change.
+"""
 
 from harness.runner.runner import ATTEMPTS, PATIENCE, Pace, Progress, Runner, RunResult, StepOutcome, run
 

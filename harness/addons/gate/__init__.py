@@ -1,1 +1,10 @@
-"""A verdict on a changed procedure, before anybody tries it on a cluster."""
+"""The CI verdict on a procedure, runbook or script (``ovnswap gate``).
+
+The gate lints its subject, then runs it in stages, with and without faults, within a time budget.
+:mod:`harness.addons.runbooks` does the reading and linting, and ``mutation`` measures whether the gate detects injected
+bugs.
+
+Start with ``subject.py``, which defines what is tested, and ``stages.py``, which defines the test cases. ``engine.py``
+runs plans through the stages. ``script_stages.py`` does the same for runbooks and scripts, in the built-in shell or in
+the lab's sandbox. The main tests are ``tests/unit/test_gate.py`` and ``tests/lab``.
+"""

@@ -1,2 +1,5 @@
-"""Small models of a cluster, looked at completely: ``explorer`` does so, and ``checker`` proves with it how raft
-changes its members. Imports nothing of ours."""
+"""A bounded model checker for Raft membership changes.
+
+It explores every state of a small model, and either finds the shortest violation or shows that there is none within the
+bounds. Start with ``checker.py``, then read ``model.py``. ``README.md`` has the results and the limits of the model.
+"""

@@ -1,9 +1,12 @@
-"""A cluster from whatever texts a person has: listings, statuses, objects, terminal logs, in any number of files.
+"""Build a cluster view from pasted listings, statuses, objects and terminal logs, in any number of files.
 
-A text goes through these modules, each with one job: :mod:`harness.util.terminal_text` (what was shown),
-:mod:`.sections` (which command printed what), :mod:`.statuses`, :mod:`.tables`, :mod:`.objects` and :mod:`.details`
-(what is said, and where), :mod:`.gathered` (all of it), :mod:`.listings` (which of two listings holds), :mod:`.members`
-and :mod:`.installation` (what follows), :mod:`.combine` (one cluster).
+The input passes through these stages:
+
+1. :mod:`harness.util.terminal_text` removes escape sequences, and :mod:`.transcript` separates commands from output.
+2. :mod:`.raft_status`, :mod:`.kubectl_tables`, :mod:`.kube_objects` and :mod:`.line_facts` extract facts.
+3. :mod:`.facts` collects them with their sources, and :mod:`.listings` chooses between conflicting listings.
+4. :mod:`.server_reports` and :mod:`.installation` infer the state of the servers and of Kube-OVN's objects.
+5. :mod:`.merge` combines the results into one view.
 """
 
 from __future__ import annotations

@@ -1,6 +1,6 @@
 """Which cluster a command's options name: pasted text, a kubeconfig, or a lab.
 
-:mod:`.snapshot` reads that cluster, and :mod:`.labs` makes the lab.
+:mod:`.snapshot` reads that cluster, and :mod:`.new_cluster` creates the lab.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""The values of options, with their types. :mod:`.options` declares them for click."""
+"""The values of options, with their types. :mod:`.common` declares them for click."""
 
 from __future__ import annotations
 

@@ -1,1 +1,5 @@
-"""The backend ``kind``: Kube-OVN on Kubernetes nodes that are Docker containers."""
+"""The ``kind`` backend: real ovn-central pods in a disposable kind cluster. It needs Docker.
+
+It extends the ``kube`` backend with cluster creation and fault injection. Start with ``executor.py``, then read
+``faults.py``. The images and manifests are in ``ci/kind``.
+"""

@@ -1,4 +1,21 @@
-"""The backend ``kube``, one subject a file; :mod:`harness.executors.kube.executor` puts them together."""
+"""The ``kube`` backend: any cluster in a kubeconfig, including production.
+
+Start with ``executor.py``, which combines the other modules. These details matter on a real cluster:
+
+- ``ovnswap apply`` holds a Lease as its lock, and renews it every 15 s (``lease.py``).
+- REST requests and exec share one transport, which follows kubectl's rules for credentials, impersonation, proxies and
+  TLS (``transport.py``; see ``docs/how-to/connect-to-a-cluster.md``).
+- In a cluster with more than 50 nodes, all nodes and their ovs-ovn pods are listed once (``list_cache.py``). Later
+  polls read the nodes involved in the change, and follow ovs-ovn through its DaemonSet status. Everything is listed
+  again only if that status makes no progress for five minutes, or counts pods on new nodes.
+- If the response to a change is lost, every member is queried before any further decision.
+- If the API server stays unreachable and a rollout that the run resumed cannot be paused again, the error message
+  reports that first.
+- A removed node's database files are renamed, not deleted. A temporary pod does this and is deleted afterwards
+  (``node_directory.py``).
+
+:mod:`harness.runner` describes the test write that measures write stalls.
+"""
 
 from __future__ import annotations
 

@@ -1,1 +1,6 @@
-"""A whole cluster in memory: fake_raft's servers as the containers of fake_kube's pods, in virtual time."""
+"""The ``sim`` backend: :mod:`fake_raft` servers, run as the pods of :mod:`fake_kube` in virtual time.
+
+The whole cluster is in memory, and the same :class:`harness.tape.Tape` always produces the same run. Start with
+``executor.py``. ``machine.py`` models one node's disk and servers, and ``ovn_central.py`` starts the servers of one
+container.
+"""

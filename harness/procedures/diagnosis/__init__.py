@@ -1,4 +1,9 @@
-"""What is wrong with a cluster, as one catalogue that ``status``, the checks of a plan and ``apply`` all ask."""
+"""Detection of problems in a cluster view. ``status``, the preflight checks and ``apply`` share this one catalogue.
+
+Start with :func:`findings` below and with ``base.py``, which defines a condition. The conditions are in ``conditions``,
+and ``explanations.md`` has the text for ``ovnswap explain``. :mod:`harness.procedures.remedies` adds the suggested
+fixes that need a plan. The tests are in ``tests/diagnosis``.
+"""
 
 from __future__ import annotations
 

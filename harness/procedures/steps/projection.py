@@ -25,7 +25,7 @@ def foreseen(steps: Iterable[Step], view: ClusterView) -> Iterator[ClusterView]:
 
 
 def pod_on(node: str) -> Expression:
-    """Stands for the ovn-central pod on a node, until somebody tells how it is found (``report/typed.py``)."""
+    """Return a placeholder for the ovn-central pod on ``node``, which :mod:`harness.report.plan_commands` resolves."""
     return Expression(f"\0{node}\0")
 
 

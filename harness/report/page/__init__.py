@@ -1,4 +1,8 @@
-"""One self-contained HTML page of a verdict: it opens from a file, without a network and without scripts."""
+"""Rendering of a report as one self-contained HTML file, which needs neither a network nor JavaScript.
+
+Start with ``document.py``, which defines the content and fills in the template. ``timeline.py`` and ``spacetime.py``
+draw the SVG charts.
+"""
 
 from harness.report.page.document import ASKED, Page, Run, Shown, Table, render
 

@@ -3,8 +3,8 @@ CustomResourceDefinition: types and values are checked, unknown fields refused o
 
 ``schemas.json`` has what Kubernetes 1.34.0 serves at /openapi/v3, without descriptions, and ``older_schemas.json`` a
 merge patch from each recorded release to the one before it (``ci/kubernetes.sh all`` gets these servers, and ``python
-tests/lab/real_kubernetes.py`` writes the files anew). ``rules.toml`` and ``rules.py`` add what a server does and its
-documents do not say.
+tests/lab/real_kubernetes.py`` writes the files anew). ``rules.toml`` and ``validation.py`` add the defaults and checks
+that the OpenAPI documents omit.
 """
 
 from __future__ import annotations

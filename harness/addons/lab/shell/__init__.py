@@ -1,1 +1,6 @@
-"""What answers at a prompt of a simulated cluster: a shell, the programs of pods and nodes, and kubectl."""
+"""A Bash interpreter for simulated containers, nodes and runbooks.
+
+It runs in this process and in cluster time, so it needs neither a server nor a sandbox. Start with ``interpreter.py``,
+then read ``coreutils.py``, which implements the common Unix tools. The OVS and OVN tools are in
+:mod:`harness.addons.lab.nodes`. ``tests/lab/test_shell_against_bash.py`` compares the interpreter with Bash.
+"""

@@ -1,7 +1,7 @@
 """Finds on a page what is typed, the output below it, headings, and the prose above it.
 
 Reads Markdown and wikis, pages copied from a browser, and sessions copied from a terminal. In a code block every line
-counts: it is typed, printed, or not understood. Elsewhere a line counts if it has a command in it (:mod:`.loose`).
+is a command, output or unrecognized. Outside code blocks, :mod:`.inline_commands` finds the commands.
 """
 
 from __future__ import annotations

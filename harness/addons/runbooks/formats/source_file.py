@@ -40,7 +40,7 @@ class Typed:
 
     ``host``: the one that the prompt names. ``aside``: for a command that may only be spoken of, what would be expected
     if it were to be typed. ``alone``: a program runs it in a shell of its own, and nobody looks at what it prints.
-    ``above``: the machines that the words above it name (:mod:`.machines`).
+    ``above``: the machines that the words above it name (:mod:`.host_hints`).
     """
 
     line: int

@@ -1,4 +1,8 @@
-"""Every condition, by what it is about. Their order here is that of the findings: the most dangerous first."""
+"""The conditions that diagnosis detects, with one module per topic.
+
+``CATALOGUE`` lists them in reporting order, with the most dangerous first. Start with ``tls.py``, which is short.
+``docs/development.md`` explains how to add a condition.
+"""
 
 from harness.procedures.diagnosis.base import Condition
 from harness.procedures.diagnosis.conditions import access, installation, majority, nb_leader, nodes, storage, tls
