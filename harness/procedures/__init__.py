@@ -4,8 +4,8 @@
 documentation, for comparison. Each recovery has its own module, such as ``repair.py``. ``steps`` defines the actions,
 ``planning`` orders and validates them, and ``diagnosis`` finds the problems that block a plan.
 
-Start with ``plan.py``, then read ``request.py``, which selects the procedure for a request, and ``guarded.py``.
-``README.md`` explains the order of the steps.
+Start with ``plan.py``, then read ``request.py``, which selects the procedure for a request, and ``membership.py``,
+which builds the guarded plans. ``README.md`` explains the order of the steps.
 """
 
 from harness.procedures import documented, guarded

@@ -1,4 +1,11 @@
-"""Steps: one class for each operator action."""
+"""The steps of a plan, with one frozen dataclass per operator action.
+
+A step defines its commands, its precondition, its action, its completion check and its rollback. Class and field names
+are stored in plans and journals, so they must not change.
+
+Start with :class:`Step` in ``base.py``, then read ``raft.py`` and ``rollout.py``. ``docs/how-to/write-a-procedure.md``
+shows how to use the steps in your own procedure.
+"""
 
 from harness.cluster import CENTRAL
 from harness.cluster.names import CONTROLLER
