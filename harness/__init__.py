@@ -15,14 +15,31 @@ if TYPE_CHECKING:
     from harness.cluster.client_history import History
     from harness.cluster.faults import Fault, FaultKind
     from harness.cluster.spec import ClusterSpec
-    from harness.errors import BadInput, Inconclusive, NothingToDo, Refused, StepFailed
+    from harness.errors import (
+        BadInput,
+        ExitCode,
+        Inconclusive,
+        Locked,
+        NothingToDo,
+        OvnswapError,
+        PlanStale,
+        Refused,
+        StepFailed,
+    )
     from harness.executor import Executor
     from harness.executors import create as create_cluster
     from harness.executors.kube import connect as connect_cluster
     from harness.invariants import Monitor
+    from harness.operations.callbacks import Callbacks
+    from harness.operations.changes import abort_change, apply_change, resume_change
+    from harness.operations.connection import ClusterRef
+    from harness.operations.result import ChangeResult, ResultKind
+    from harness.operations.settings import RunSettings
+    from harness.operations.stop_control import Conditions as StopConditions
     from harness.procedures.plan import Plan
     from harness.procedures.plan_file import plan_from_text
     from harness.procedures.remedies import diagnose
+    from harness.procedures.request import Wanted as PlanRequest
     from harness.rehearsal.campaign import Rehearsal, rehearse
     from harness.runner import run
     from harness.tape import Tape
@@ -31,21 +48,34 @@ __version__ = "0.1.0"
 
 __all__ = [
     "BadInput",
+    "Callbacks",
+    "ChangeResult",
+    "ClusterRef",
     "ClusterSpec",
     "ClusterView",
     "Executor",
+    "ExitCode",
     "Fault",
     "FaultKind",
     "History",
     "Inconclusive",
+    "Locked",
     "Monitor",
     "NothingToDo",
+    "OvnswapError",
     "Plan",
+    "PlanRequest",
+    "PlanStale",
     "Refused",
     "Rehearsal",
+    "ResultKind",
+    "RunSettings",
     "StepFailed",
+    "StopConditions",
     "Tape",
     "Text",
+    "abort_change",
+    "apply_change",
     "connect_cluster",
     "create_cluster",
     "diagnose",
@@ -53,32 +83,47 @@ __all__ = [
     "procedures",
     "read_cluster",
     "rehearse",
+    "resume_change",
     "run",
 ]
 
 _HOMES = {
     "BadInput": "harness.errors",
+    "Callbacks": "harness.operations.callbacks",
+    "ChangeResult": "harness.operations.result",
+    "ClusterRef": "harness.operations.connection",
     "ClusterSpec": "harness.cluster.spec",
     "ClusterView": "harness.cluster",
     "Executor": "harness.executor",
+    "ExitCode": "harness.errors",
     "Fault": "harness.cluster.faults",
     "FaultKind": "harness.cluster.faults",
     "History": "harness.cluster.client_history",
     "Inconclusive": "harness.errors",
+    "Locked": "harness.errors",
     "Monitor": "harness.invariants",
     "NothingToDo": "harness.errors",
+    "OvnswapError": "harness.errors",
     "Plan": "harness.procedures.plan",
+    "PlanRequest": "harness.procedures.request:Wanted",
+    "PlanStale": "harness.errors",
     "Refused": "harness.errors",
     "Rehearsal": "harness.rehearsal.campaign",
+    "ResultKind": "harness.operations.result",
+    "RunSettings": "harness.operations.settings",
     "StepFailed": "harness.errors",
+    "StopConditions": "harness.operations.stop_control:Conditions",
     "Tape": "harness.tape",
     "Text": "harness.addons.pasted.reader",
+    "abort_change": "harness.operations.changes",
+    "apply_change": "harness.operations.changes",
     "connect_cluster": "harness.executors.kube:connect",
     "create_cluster": "harness.executors:create",
     "diagnose": "harness.procedures.remedies",
     "plan_from_text": "harness.procedures.plan_file",
     "read_cluster": "harness.addons.pasted.reader",
     "rehearse": "harness.rehearsal.campaign",
+    "resume_change": "harness.operations.changes",
     "run": "harness.runner",
 }
 """The module of each name, and its name there if that is another one. ``procedures`` is a package."""

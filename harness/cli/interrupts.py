@@ -2,15 +2,12 @@
 
 from __future__ import annotations
 
-import signal
-import threading
-from collections.abc import Callable, Iterator, Sequence
-from contextlib import AbstractContextManager, contextmanager
+from contextlib import AbstractContextManager
 from itertools import count
 from types import FrameType
 
 from harness.cli.output import say
-from harness.util.signals import SIGNALS
+from harness.util.signals import handled
 
 BEGAN = "harness.began"
 """In the ``meta`` of click's context: when the command began, on the monotonic clock."""
@@ -39,20 +36,3 @@ def stoppable() -> AbstractContextManager[None]:
 def undisturbed() -> AbstractContextManager[None]:
     """For the removal of a lab: the first signal only prints that it is being removed, the second one breaks it off."""
     return _stopping(1)
-
-
-@contextmanager
-def handled(
-    handler: Callable[[int, FrameType | None], None], numbers: Sequence[signal.Signals] = SIGNALS
-) -> Iterator[None]:
-    """While this is active, ``handler`` hears of the signals ``numbers``, but for signals that the process ignores."""
-    if threading.current_thread() is not threading.main_thread():
-        yield
-        return
-    heeded = [number for number in numbers if signal.getsignal(number) != signal.SIG_IGN]
-    before = {number: signal.signal(number, handler) for number in heeded}
-    try:
-        yield
-    finally:
-        for number, earlier in before.items():
-            signal.signal(number, earlier)

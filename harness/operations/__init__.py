@@ -1,0 +1,8 @@
+"""Applies, resumes and aborts a membership change on a real cluster, with its lock, journal and checks.
+
+Start with :mod:`.changes`, whose functions are the public API that the commands call too. They report progress through
+:mod:`.callbacks` and return a :mod:`.result`. Nothing in this package prints, prompts or exits.
+
+:mod:`.apply` takes the lock and prepares a plan, :mod:`.execution` runs it, and :mod:`.stop_control` stops it at a safe
+point. :mod:`.history` reads the records of earlier runs.
+"""

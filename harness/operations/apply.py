@@ -1,31 +1,26 @@
-"""``ovnswap apply`` on a real cluster: checks permissions, takes the lock, shows the plan, asks for confirmation, then
-runs it."""
+"""Runs a plan on a real cluster: checks permissions, takes the lock, builds the plan and has it confirmed."""
 
 from __future__ import annotations
 
-import sys
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack, closing, contextmanager
 from dataclasses import dataclass, field, replace
 from functools import cache
 from typing import TYPE_CHECKING, cast
 
-import click
-
-from harness.cli.inputs import kubeconfig as cluster
-from harness.cli.options.run import Run
-from harness.cli.options.values import ClusterOptions
-from harness.cli.output import say, write
 from harness.cluster import CENTRAL, ClusterView, preflight
-from harness.cluster.addresses import is_ip
 from harness.cluster.database_copy import Look, with_backups
 from harness.cluster.preflight import OK, REFUSED, Check
 from harness.cluster.run_record import DONE, STOPPED, RunRecord
-from harness.errors import BadInput, ExitCode, Interrupted, OvnswapError, Refused, StoppedSafe
+from harness.errors import BadInput, Interrupted, OvnswapError, Refused, StoppedSafe
 from harness.executor import LabExecutor, Reply
+from harness.operations import connection
+from harness.operations.callbacks import Callbacks, Proposal, ignore
 from harness.operations.capabilities import check_capabilities, helper_nodes, helper_pods, stops_central
-from harness.operations.execution import RunJournal, Target, record_of, reporter_of, run
+from harness.operations.connection import ClusterRef
+from harness.operations.execution import RunJournal, Target, record_of, run
 from harness.operations.replan import plan_anew, require_rehearsal
+from harness.operations.settings import RunSettings
 from harness.operations.stop_control import RunControl, gently
 from harness.procedures.diagnosis import forbidding, plan_checks
 from harness.procedures.diagnosis.conditions import access
@@ -34,10 +29,7 @@ from harness.procedures.planning.assumptions import check_assumptions
 from harness.procedures.planning.validation import label_of_others
 from harness.procedures.request import Wanted
 from harness.procedures.steps import Kick, Label, PauseRollout, Remove, Scale, SetEnv, SetMinReadySeconds, Unlabel
-from harness.rehearsal.durations import durations
-from harness.report.plan_text import plan_lines
 from harness.report.run_outcome import Outcome
-from harness.report.text import checklist
 from harness.runner.write_probe import ClusterWrites
 
 if TYPE_CHECKING:
@@ -65,14 +57,23 @@ RESTART_BACKOFF = 300.0
 ROLES = ("observe", "operate", "clean")
 
 
+class DryRunFinished(Exception):
+    """Ends an operation after its dry run, before any plan is confirmed."""
+
+    def __init__(self, checks: Sequence[Check]) -> None:
+        super().__init__("the dry run is finished")
+        self.checks = tuple(checks)
+
+
 @dataclass
 class Session:
-    """Work on one cluster while nobody else may change it."""
+    """A cluster whose lock this process holds."""
 
     executor: KubernetesExecutor
     lock: Lock
     _journal: RunJournal
-    _how: Run
+    _settings: RunSettings
+    _callbacks: Callbacks
     _pods: ExitStack = field(default_factory=ExitStack)
     """Deletes the helper pods that a plan keeps running."""
 
@@ -85,25 +86,27 @@ class Session:
         patience: float = 0.0,
         back: bool = False,
     ) -> Outcome:
-        """Make the plan, show it, ask, and run it.
+        """Build the plan for ``wanted``, have it confirmed, and run it.
 
-        ``saved`` is a plan that it has to be; ``ends`` says before each step whether to end there, which is when
-        ``until`` is so, in words. For ``patience`` seconds it waits for what a run that was cut off leaves behind: an
-        election, or a pod that restarts. ``back``: it undoes an earlier run."""
+        The plan must match ``saved``, if given. ``ends`` decides before each step whether to stop, and ``until``
+        describes that condition. Transient refusals after an interrupted run, such as an election, are retried for
+        ``patience`` seconds. ``back`` records the run as a rollback. Raises :class:`DryRunFinished` in a dry run.
+        """
         from harness.executors.kube import ovsdb_commands, pod_exec
 
-        executor, how, journal = self.executor, self._how, self._journal
-        if how.conditions.stall and how.no_writes:
+        executor, settings, journal = self.executor, self._settings, self._journal
+        say = self._callbacks.on_message
+        if settings.conditions.stall and settings.no_writes:
             raise BadInput("--max-stall is measured by writes, and --no-writes forbids them", todo="leave out one")
-        if how.conditions.stall and wanted.verb == "restore":
+        if settings.conditions.stall and wanted.verb == "restore":
             raise BadInput("--max-stall is measured by writes, and a restore would undo them", todo="leave it out")
-        quiet = how.no_writes or wanted.verb == "restore"
+        quiet = settings.no_writes or wanted.verb == "restore"
         view, made, control, nodes = self._confirmed(wanted, saved, patience, until)
-        self._pods.enter_context(helper_pods(executor, made, nodes))
+        self._pods.enter_context(helper_pods(executor, made, nodes, say))
         journal.control = control
         if ends is not None:
             control.ends = lambda now: until if ends(now, made) else ""
-        record = replace(record_of(how, "kube", made, view), back=back)
+        record = replace(record_of(settings, made, view), back=back)
         journal.about = {**record.as_dict(), "cluster": executor.installation.uid, "plan": made.as_dict()}
         before = self.lock.runs
         if not made.refusals:
@@ -114,13 +117,13 @@ class Session:
             return ovsdb_commands.reply(pod_exec.run(executor.api, place, command, seconds))
 
         with gently(control):
-            reporter = reporter_of(made, control, view, journal.path)
+            reporter = self._callbacks.reporter(made, control, view, journal.path)
             writes = ClusterWrites(cast(LabExecutor, executor), self.lock.run_id, run_in, self.lock.check)
             target = Target(
-                cast(LabExecutor, executor) if quiet else writes, "kube", cluster.words(executor), self.lock
+                cast(LabExecutor, executor) if quiet else writes, "kube", connection.words(executor), self.lock
             )
             try:
-                outcome = run(target, made, journal, reporter, how.pace, control)
+                outcome = run(target, made, journal, reporter, settings.pace, control)
             finally:
                 for by_hand in writes.remove_key():
                     say(f"a key of ours may be left, which disturbs nobody; to remove it: {by_hand}")
@@ -135,24 +138,24 @@ class Session:
     ) -> tuple[ClusterView, Plan, RunControl, list[str]]:
         """The plan to which the operator has agreed. After a run was cut off, the rollout may go on and take pods away
         while the operator reads; so with ``patience`` the plan is made anew until it is still the right one."""
+        callbacks, say = self._callbacks, self._callbacks.on_message
         while True:
             view, made, files = self._planned(wanted, saved, patience)
-            if self._how.rehearsal is not None:
-                require_rehearsal(made, self._how.rehearsal)
+            if self._settings.rehearsal is not None:
+                require_rehearsal(made, self._settings.rehearsal, read=callbacks.read_receipt, say=say)
             check_release(made, view)
             # A partially applied change should proceed as far as it can, unless it would stop ovn-central.
             is_probed = not made.refusals and (stops_central(made) or not (patience or until))
             probes = check_capabilities(self.executor, made, view, files) if is_probed else []
-            if self._how.dry_run is not None:
-                checks = [*made.refusals, *probes, *try_out(self.executor, made)]
-                write(checklist(checks), None)
-                wrong = any(check.verdict == preflight.REFUSED for check in checks)
-                raise click.exceptions.Exit(ExitCode.REFUSED if wrong else ExitCode.OK)
+            if self._settings.dry_run:
+                raise DryRunFinished([*made.refusals, *probes, *try_out(self.executor, made)])
             made = replace(made, checks=(*made.checks, *(check for check in probes if check.verdict == REFUSED)))
-            control = RunControl(made, self._how.conditions, say)
+            control = RunControl(made, self._settings.conditions, say, callbacks.confirm_step)
             # What a run that was cut off has left apart is what its rest mends: no warning, and nothing to type.
             shown = [check for check in made.checks if not patience or check.id != "DRIFT"]
-            confirm(replace(made, checks=tuple(shown)), self.executor, self._how.yes, until)
+            is_confirmed = callbacks.confirm(Proposal(replace(made, checks=tuple(shown)), self.executor, until))
+            if not is_confirmed and not made.refusals:  # The runner rejects a refused plan, with its reasons.
+                raise Interrupted("not confirmed", why="nothing was changed", todo="the same command asks again")
             if not patience or made.refusals or self._planned(wanted, saved, patience)[1].digest == made.digest:
                 return view, made, control, helper_nodes(made, view, files) if is_probed and not made.refusals else []
             say("the cluster has changed meanwhile: the plan is made anew")
@@ -161,7 +164,9 @@ class Session:
         """Poll until the state is known or the deadline passes. Exec can fail briefly while pods restart."""
         view = self.executor.view()
         if (unknown := access.unknown_state(view, wanted.gone)) is not None and self.executor.now() < deadline:
-            say(f"waiting, for up to {deadline - self.executor.now():.0f} s: {unknown.seen} ({unknown.why})")
+            self._callbacks.on_message(
+                f"waiting, for up to {deadline - self.executor.now():.0f} s: {unknown.seen} ({unknown.why})"
+            )
         while access.unknown_state(view, wanted.gone) is not None and self.executor.now() < deadline:
             self.executor.sleep(2.0)
             view = self.executor.view()
@@ -184,29 +189,30 @@ class Session:
             if not passing or self.executor.now() >= deadline + backoff:
                 return view, made, files
             if not told:
-                say(f"waiting, for up to {patience + backoff:.0f} s: {made.refusals[0].seen}")
+                self._callbacks.on_message(f"waiting, for up to {patience + backoff:.0f} s: {made.refusals[0].seen}")
             told = True
             self.executor.sleep(2.0)
 
 
 @contextmanager
-def session(options: ClusterOptions, how: Run) -> Iterator[Session]:
-    """See that the whole run is allowed, and keep everybody else off the cluster meanwhile."""
-    path = how.journal_path("kube")
+def session(cluster: ClusterRef, settings: RunSettings, callbacks: Callbacks) -> Iterator[Session]:
+    """Open the journal, connect to the cluster, check permissions, and hold the lock until the block ends."""
+    settings, say = settings.with_run_id(), callbacks.on_message
+    path = settings.journal_path
     with (
-        closing(RunJournal(path)) as journal,
-        cluster.opened(options, backups=how.backups or path.parent / "backups", changes=True) as executor,
+        closing(RunJournal(path, say)) as journal,
+        cluster.connect(backups=settings.backups or path.parent / "backups", changes=True) as executor,
         ExitStack() as pods,
     ):
-        say(f"on: {cluster.words(executor)}")
-        yield Session(executor, prepare(executor, how.run_id("kube")), journal, how, pods)
+        say(f"on: {connection.words(executor)}")
+        yield Session(executor, prepare(executor, settings.run_id, say), journal, settings, callbacks, pods)
     say(f"journal: {path}")
 
 
-def prepare(executor: KubernetesExecutor, run_id: str) -> Lock:
-    """See that everything the run will do is allowed, and that nobody else is at it.
+def prepare(executor: KubernetesExecutor, run_id: str, say: Callable[[str], None] = ignore) -> Lock:
+    """Check every permission that a run can need, and take the lock.
 
-    Raises Refused, naming each missing permission, or Locked, naming the holder.
+    Raises :class:`Refused` with the missing permissions, or :class:`Locked` with the holder of the lock.
     """
     executor.api.tell = say
     executor.require(*ROLES)
@@ -240,29 +246,6 @@ def check_release(plan: Plan, view: ClusterView) -> None:
     for check in (*plan_checks.version(view, kick_first), *label_of_others(view, plan), *check_assumptions(view, plan)):
         if check.verdict == preflight.REFUSED:
             raise Refused(f"{check.id}: {check.seen}", why=check.why, todo=check.todo)
-
-
-def confirm(plan: Plan, executor: KubernetesExecutor, yes: bool, until: str = "") -> None:
-    """Show what will be done, and when it ends before its last step; ask for the node's name.
-
-    Raises :class:`BadInput` if there is nobody to ask, :class:`Interrupted` if the answer is another one.
-    """
-    view = executor.view()
-    for line in plan_lines(plan, plan.forecast(view), times=durations(plan, view)):
-        say(line)
-    if until:
-        say(f"Of these steps it does only the first: it stops as soon as {until}.")
-    if yes or plan.refusals:  # refused plans end in the runner, with their reasons
-        return
-    named = [target.node for target in (plan.old, plan.new) if target is not None and not is_ip(target.node)]
-    name = next(iter(named), plan.target.node)
-    where = executor.api.connection
-    if not sys.stdin.isatty():
-        why = "this changes a real cluster, and there is nobody to ask"
-        raise BadInput("not confirmed", why=why, todo="look at the plan above, then add --yes")
-    question = f"To do this on {where.context} ({where.server}), type the node's name ({name})"
-    if click.prompt(question, default="", show_default=False, err=True).strip() != name:
-        raise Interrupted("not confirmed", why="nothing was changed", todo="the same command asks again")
 
 
 def _ended(record: RunRecord, outcome: Outcome) -> RunRecord:

@@ -5,11 +5,10 @@ RBAC reviews do not cover admission policies, quotas or a kubelet that cannot be
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
 from typing import TYPE_CHECKING
 
-from harness.cli.output import say
 from harness.cluster import CENTRAL, ClusterView
 from harness.cluster.database_copy import Look
 from harness.cluster.kube_objects import running
@@ -82,7 +81,9 @@ def _check_exec(executor: KubernetesExecutor, selector: str, container: str, vie
 
 
 @contextmanager
-def helper_pods(executor: KubernetesExecutor, plan: Plan, nodes: list[str]) -> Iterator[None]:
+def helper_pods(
+    executor: KubernetesExecutor, plan: Plan, nodes: list[str], say: Callable[[str], None]
+) -> Iterator[None]:
     """Start a helper pod on each of ``nodes`` and try exec in it, because neither can be dry-run.
 
     If the plan stops ovn-central, the pods keep running until the block ends. Raises :class:`Refused` on a failure,

@@ -2,37 +2,28 @@
 
 from __future__ import annotations
 
-import contextlib
 import socket
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-import click
-
-from harness.cli.options.run import Run
-from harness.cli.output import ReaderGone, deliver, may_redraw, progress_console, say, write
-from harness.cli.suggestions import completed
 from harness.cluster import ClusterView
 from harness.cluster.run_record import RunRecord, user, utc_now
-from harness.errors import BadInput, ExitCode, Interrupted, OvnswapError
+from harness.errors import BadInput, Interrupted, OvnswapError
 from harness.executor import Capability, LabExecutor
+from harness.operations.settings import RunSettings
 from harness.operations.stop_control import RunControl
 from harness.procedures.plan import Plan
 from harness.procedures.request import Wanted
-from harness.rehearsal.durations import durations
-from harness.report import json_data as data
-from harness.report.page import render
-from harness.report.run_live import LiveReporter, PlainReporter, Reporter
-from harness.report.run_outcome import Outcome, outcome_data, outcome_lines, outcome_page
+from harness.report.run_live import Reporter
+from harness.report.run_outcome import Outcome
 from harness.runner import Pace, Progress
 from harness.runner.audit import Evidence
 from harness.runner.end_check import judge, settle
 from harness.runner.journal import FileJournal
 from harness.runner.recorder import Recorder
 from harness.runner.session import JudgedSession
-from harness.util.quoting import word
 
 if TYPE_CHECKING:
     from harness.executors.kube.lease import Lock
@@ -114,8 +105,6 @@ def run(lab: Target, plan: Plan, journal: FileJournal, reporter: Reporter, pace:
     )
 
 
-# -- what a run leaves for people: its journal, its result, its page ---------------------------------------------------
-
 _ELSEWHERE = "--journal PATH writes it elsewhere"
 
 
@@ -125,8 +114,9 @@ class RunJournal(FileJournal):
 
     control: RunControl | None = None
 
-    def __init__(self, path: Path) -> None:
+    def __init__(self, path: Path, say: Callable[[str], None]) -> None:
         """Raises :class:`BadInput` if it can't be written."""
+        self._say = say
         try:
             super().__init__(path, self._complain)
         except OSError as error:
@@ -144,50 +134,22 @@ class RunJournal(FileJournal):
             self.control.ask(f"can't write the journal {self.path}: {error.strerror or error}")
 
     def close(self) -> None:
-        """Print the lines that never got onto the disk, so that nothing is lost."""
+        """Close the file, and report each line that could not be written to it."""
         for line in self.missing:
-            say(f"not in the journal: {line}")
+            self._say(f"not in the journal: {line}")
         super().close()
 
 
-def record_of(how: Run, backend: str, plan: Plan, view: ClusterView) -> RunRecord:
-    """The run as it begins."""
+def record_of(settings: RunSettings, plan: Plan, view: ClusterView) -> RunRecord:
+    """Return the record of a run that is about to start."""
     return RunRecord(
-        run_id=how.run_id(backend),
+        run_id=settings.run_id,
         **Wanted.like(plan).recorded(),
-        command=how.command,
+        command=settings.command,
         digest=plan.digest,
         who=user(),
         host=socket.gethostname(),
-        journal=str(how.journal_path(backend).absolute()),
+        journal=str(settings.journal_path.absolute()),
         members=tuple(node.name for node in view.nodes if node.address in view.node_ips),
         began=utc_now(),
     )
-
-
-def reporter_of(plan: Plan, control: RunControl, view: ClusterView, log: Path) -> Reporter:
-    """A picture on a terminal, lines elsewhere."""
-    console = progress_console()
-    if not may_redraw(console) or control.conditions.ask:  # nothing may be drawn over a question
-        return PlainReporter(say)
-    awaited = [step.done_when(view) for step in plan.steps]
-    return LiveReporter(console, plan, control, durations(plan, view).seconds, awaited, str(log))
-
-
-def conclude(context: click.Context, outcome: Outcome, how: Run) -> None:
-    """Print the result, draw the page, and end with the run's own error or exit code."""
-    text = data.dump(outcome_data(outcome)) if how.form == "json" else completed("\n".join(outcome_lines(outcome)))
-    with contextlib.suppress(ReaderGone):  # what became of the run counts for more than a reader that is gone
-        deliver(text, how.path, folds=how.form != "json")
-    if how.report is not None:
-        try:
-            write(render(outcome_page(outcome, how.command)), how.report)
-        except BadInput as error:
-            say(f"note: {error.seen}; ovnswap history {word(outcome.journal)} --report FILE.html draws the page anew")
-    if outcome.error is not None:
-        raise outcome.error
-    if outcome.exit_code is not ExitCode.OK:
-        found = (*outcome.broken, *(outcome.end.problems if outcome.end is not None else ()))
-        end = "there was an outage" if outcome.end is None or found[0] in outcome.outages else "the end is not in order"
-        say(f"ovnswap: failed: every step was done, and {end}: {found[0]} -> ovnswap status")
-        context.exit(outcome.exit_code)

@@ -7,11 +7,11 @@ from pathlib import Path
 from types import MappingProxyType
 from typing import TYPE_CHECKING, Any
 
-from harness.cli.inputs import kubeconfig as cluster
 from harness.cluster import DATABASES, ClusterView, NodeFiles, run_record
 from harness.cluster.database_copy import ahead, all_copies, with_backups
 from harness.cluster.run_record import DONE, RUNNING, STOPPED, RunRecord
 from harness.errors import BadInput, NothingToDo, OvnswapError, PlanStale
+from harness.operations import connection
 from harness.procedures.request import Wanted, make, make_reference_plan
 from harness.report.status import Change
 from harness.runner import journal
@@ -57,15 +57,15 @@ def ways_on(record: RunRecord) -> str:
 def looked_at(executor: KubernetesExecutor) -> tuple[ClusterView, dict[str, NodeFiles]]:
     """The cluster with the backups that it remembers, and the files on its nodes."""
     view = executor.view()
-    files = cluster.files(executor, view)
+    files = connection.files(executor, view)
     if any(ahead(view, database, all_copies(view, files)) for database in DATABASES):
         view = executor.view()  # a file has the writes since the first look, too
-    return with_backups(view, cluster.lock_of(executor)[1]), files
+    return with_backups(view, connection.lock_of(executor)[1]), files
 
 
 def change_on(executor: KubernetesExecutor, view: ClusterView) -> Change | None:
     """The run that is at work on this cluster, or the one that has left something to do."""
-    holder, runs = cluster.lock_of(executor)
+    holder, runs = connection.lock_of(executor)
     if holder is not None and holder.at_work:
         known = next((record for record in runs if record.run_id == holder.run_id), None)
         words = f"{known.words}, by " if known is not None else "nothing is changed yet, by "

@@ -2,10 +2,9 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from pathlib import Path
 
-from harness.cli.inputs.files import TextFiles
-from harness.cli.output import say
 from harness.cluster import ClusterView
 from harness.errors import BadInput, NothingToDo, PlanStale, Refused, reading
 from harness.procedures.plan import Plan, is_python_procedure
@@ -15,6 +14,10 @@ from harness.procedures.remedies import plan_for
 from harness.procedures.request import Look, Wanted, make_reference_plan
 from harness.rehearsal import receipt
 from harness.runner.runner import procedure_option
+from harness.util.bounded_read import MIB, read_bounded
+from harness.util.terminal_text import decoded_ascii
+
+MAX_RECEIPT_BYTES = 256 * MIB
 
 
 def plan_anew(
@@ -53,15 +56,29 @@ def plan_anew(
     return made
 
 
+def read_receipt_file(path: Path) -> str:
+    """Return the text of a receipt. Raises :class:`BadInput` if the file cannot be read."""
+    try:
+        return decoded_ascii(read_bounded(path, MAX_RECEIPT_BYTES, "a receipt"))
+    except OSError as error:
+        raise BadInput(f"cannot read {path}", why=error.strerror or str(error), todo="check the path") from None
+
+
 def require_rehearsal(
-    plan: Plan, path: Path, least: str = receipt.ALL, *, every_fault: bool = False
+    plan: Plan,
+    path: Path,
+    least: str = receipt.ALL,
+    *,
+    every_fault: bool = False,
+    read: Callable[[Path], str],
+    say: Callable[[str], None],
 ) -> receipt.Receipt:
-    """Return the receipt at ``path``, and print a warning if it omits fault types.
+    """Return the receipt at ``path``, and report a warning if it omits fault types.
 
     Raises :class:`Refused` unless it is for ``plan`` and is sufficient according to :meth:`receipt.Receipt.lacks`.
     """
     with reading(str(path)):
-        found = receipt.load(TextFiles().read(str(path), "--require-rehearsal"), str(path))
+        found = receipt.load(read(path), str(path))
         receipt.fits(found, plan)
     if why := found.lacks(least, every_fault=every_fault):
         raise Refused(f"the receipt is rejected: it covers {receipt.coverage(found)}", why=why, todo=again(found))

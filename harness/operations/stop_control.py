@@ -9,9 +9,6 @@ from contextlib import AbstractContextManager
 from dataclasses import dataclass
 from types import FrameType
 
-import click
-
-from harness.cli.interrupts import handled
 from harness.cluster import DATABASES, ClusterView
 from harness.cluster.client_history import Client
 from harness.cluster.forecast import Forecast
@@ -21,6 +18,7 @@ from harness.procedures.plan import Plan
 from harness.procedures.planning.fingerprint import Binding
 from harness.runner.write_probe import not_measured
 from harness.util.quoting import clean
+from harness.util.signals import handled
 
 GENTLE = {
     signal.SIGINT: "Ctrl-C",
@@ -52,8 +50,18 @@ class RunControl:
     Any thread that has a reason to stop the run calls :meth:`ask`; it is heeded where the cluster may be left.
     """
 
-    def __init__(self, plan: Plan, conditions: Conditions, say: Callable[[str], None]) -> None:
-        """Raises :class:`BadInput` if ``conditions.until`` names no step."""
+    def __init__(
+        self,
+        plan: Plan,
+        conditions: Conditions,
+        say: Callable[[str], None],
+        confirm_step: Callable[[str], bool] | None = None,
+    ) -> None:
+        """Raises :class:`BadInput` if ``conditions.until`` matches no step, or if ``conditions.ask`` is set without
+        ``confirm_step``."""
+        if conditions.ask and confirm_step is None:
+            raise BadInput("cannot ask before each step", why="no confirm_step callback is set", todo="set one")
+        self._confirm_step = confirm_step
         self.plan = plan
         self.conditions = conditions
         self._say = say
@@ -170,21 +178,9 @@ class RunControl:
             title = clean(self.plan.steps[number - 1].title)
             place = "the cluster may be left here" if resting else "do not stop here"
             question = f"step {number} of {len(self.plan.steps)}: {title} ({place}): go on?"
-            if not _confirm(question):
+            if self._confirm_step is None or not self._confirm_step(question):
                 self.ask("you said no")
         return self.reason if resting else ""
-
-
-def _confirm(question: str) -> bool:
-    """Ask whether to continue. A closed terminal counts as "no", so that the run still reaches a safe point."""
-    try:
-        return click.confirm(question, default=True, err=True)
-    except OSError:
-        return False
-    except click.Abort as abort:  # click raises this for both Ctrl-C and the end of input.
-        if isinstance(abort.__context__, EOFError):
-            return False
-        raise
 
 
 def gently(control: RunControl) -> AbstractContextManager[None]:

@@ -16,13 +16,13 @@ from support_api_server import kubeconfig
 from support_cli import ovnswap
 from support_door import LabApi, LabJob, in_lab_time
 
+from harness.cli import change_output
 from harness.cluster import Database
 from harness.executor import Reply
 from harness.executors.kube import executor, lease, ovsdb_commands, pod_exec, pod_log
 from harness.executors.kube.executor import KubernetesExecutor
 from harness.executors.kube.pod_exec import ExecResult, Verdict
 from harness.executors.sim.executor import SimulatedExecutor
-from harness.operations import apply as operate
 from harness.rehearsal.durations import UNKNOWN
 from harness.runner import Progress
 
@@ -73,7 +73,9 @@ class Operators:
         self._named += ("--kubeconfig", str(kubeconfig(folder / "config", "http://127.0.0.1:1")))
         in_lab_time(lab, monkeypatch)
         monkeypatch.setattr(executor, "Api", self._connect)
-        monkeypatch.setattr(operate, "durations", lambda *_: UNKNOWN)  # a rehearsal before each run would double it
+        monkeypatch.setattr(
+            change_output, "durations", lambda *_: UNKNOWN
+        )  # a rehearsal before each run would double it
         monkeypatch.setattr(pod_log, "read_previous", lambda _api, place, lines: lab.previous_log(place.pod, lines))
         for module in (pod_exec, ovsdb_commands):
             monkeypatch.setattr(module, "Job", self._job)
@@ -127,7 +129,7 @@ class Operators:
 
         with pytest.MonkeyPatch.context() as patch:
             patch.setattr(lease.Lock, "release", lambda lock: lock._stop.set())  # its thread is gone with the process
-            patch.setattr(operate, "reporter_of", lambda *_: Killer())
+            patch.setattr(change_output, "reporter_of", lambda *_: Killer())
             ended = self.type(*words)
         assert "ovnswap: Killed: " in ended.stderr, ended.output
         self.edit_lock({"pid": str(2**22 + 1)})  # no process has it

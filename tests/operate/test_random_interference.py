@@ -171,14 +171,14 @@ def test_a_killed_run_is_finished_or_undone_whatever_others_do(
         operators.killed_at(title, "apply", *wanted.subject.split(), *quietly)
         at = chance.randrange(2, 6)
 
-        def interfered(real: KubernetesExecutor, run_id: str) -> lease.Lock:
+        def interfered(real: KubernetesExecutor, run_id: str, say: Callable[[str], None]) -> lease.Lock:
             def begins(lock: lease.Lock, words: str) -> None:
                 step.fset(lock, words)
                 if words.startswith(f"{at}/") and not undo:
                     undo.append(KINDS[seed](lab, real))
 
             monkeypatch.setattr(lease.Lock, "step", property(step.fget, begins))
-            return prepare(real, run_id)
+            return prepare(real, run_id, say)
 
         step = lease.Lock.step
         monkeypatch.setattr(operate, "prepare", interfered)

@@ -11,13 +11,13 @@ from support_cli import complaint, ovnswap
 from support_cluster import Operators
 from support_messages import mentions, numbers_in
 
-from harness.cli.commands.abort import RESTS
+from harness.cli import change_output
 from harness.cluster import CENTRAL, Database, health, rollout_order
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.run_record import RunRecord, dump, load
 from harness.errors import BadInput, ExitCode, OvnswapError
 from harness.executor import Reply
-from harness.operations import apply as operate
+from harness.operations.changes import RESTS
 from harness.operations.history import reverse, ways_on
 from harness.procedures.request import Wanted, make
 from harness.rehearsal.durations import UNKNOWN, durations
@@ -154,7 +154,7 @@ def test_a_rollout_that_nobody_holds_takes_the_node_away_while_the_plan_is_read(
     def read(*_: object) -> None:
         lab.wait(lambda: health.all_problems(lab.view()), 300, "the last pod to go")
 
-    monkeypatch.setattr(operate, "confirm", read)
+    monkeypatch.setattr(change_output, "confirm", read)
     done = operators.type("resume", "--yes")
     assert done.exit_code == ExitCode.OK, done.output
     assert "the plan is made anew" in done.stderr

@@ -13,9 +13,9 @@ from support_cluster import Operators
 from support_messages import labeled, mentions, numbers_in
 from support_steps import titles_of
 
+from harness.cli import change_output
 from harness.cluster import health
 from harness.errors import ExitCode
-from harness.operations import apply as operate
 from harness.operations.stop_control import Conditions, RunControl
 from harness.procedures.request import Wanted, make
 
@@ -137,7 +137,7 @@ def test_two_stop_at_once(operators: Operators) -> None:
 
 def test_another_name_is_no_consent(operators: Operators) -> None:
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(operate, "sys", SimpleNamespace(stdin=SimpleNamespace(isatty=lambda: True)))
+        patch.setattr(change_output, "sys", SimpleNamespace(stdin=SimpleNamespace(isatty=lambda: True)))
         result = operators.type(*REPLACE, stdin="somebody\n")
     assert result.exit_code == ExitCode.INTERRUPTED
     assert mentions(result.stderr, f"({LEAVER})"), "the prompt shows the expected name"

@@ -13,6 +13,7 @@ import pytest
 from click.testing import CliRunner
 from support_door import BEGAN, LabApi, LabJob
 
+from harness.cli import change_output
 from harness.cli.app import cli
 from harness.cli.commands import plan as plan_command
 from harness.cli.options import run as run_options
@@ -26,7 +27,6 @@ from harness.executors.kube import executor as kube_executor
 from harness.executors.sim import client as sim_client
 from harness.executors.sim import database_files
 from harness.executors.sim import northd as sim_northd
-from harness.operations import apply as operate
 from harness.procedures.steps.kubectl_ko import labelled_pod
 from harness.rehearsal.durations import UNKNOWN
 from harness.tape import Tape
@@ -168,7 +168,7 @@ class World:
             ("connect", self._connect, kube),
             ("look", lambda *_: (None, self.runs), lease),
             ("read", lambda *_: None, lease),
-            ("durations", lambda *_: UNKNOWN, operate, plan_command),
+            ("durations", lambda *_: UNKNOWN, change_output, plan_command),
             ("fsync", lambda _file: None, os),
         ):
             for module in modules:
@@ -218,12 +218,12 @@ class World:
 
     def killed_at(self, step: int, *words: str) -> bool:
         """Whether the command was killed when it began that step: it may have ended before."""
-        before, operate.reporter_of = operate.reporter_of, lambda *_: Killer(step)
+        before, change_output.reporter_of = change_output.reporter_of, lambda *_: Killer(step)
         try:
             with suppress(Killed):
                 self.type(*words, "--yes", "--no-writes")
         finally:
-            operate.reporter_of = before
+            change_output.reporter_of = before
         return bool(self.runs) and self.runs[-1].state == run_record.RUNNING
 
     def machine_bought(self) -> str:

@@ -4,11 +4,14 @@ from __future__ import annotations
 
 from contextlib import closing
 from dataclasses import replace
+from functools import partial
 
 import click
 
 from harness.addons.pasted import cluster_spec as twin
 from harness.cli import suggestions as same_cluster
+from harness.cli.change_output import conclude, confirm_step, print_result, reporter_of, terminal_callbacks
+from harness.cli.inputs import kubeconfig as cluster
 from harness.cli.inputs import new_cluster as labs
 from harness.cli.inputs import snapshot
 from harness.cli.inputs.cluster_source import ClusterSource
@@ -20,8 +23,8 @@ from harness.cli.output import say
 from harness.cluster import DATABASES
 from harness.errors import BadInput, Inconclusive, Interrupted, PlanStale, StepFailed, StoppedSafe
 from harness.executor import Executor
-from harness.operations import apply as operate
-from harness.operations.execution import RunJournal, Target, conclude, record_of, reporter_of, run
+from harness.operations.changes import apply_change
+from harness.operations.execution import RunJournal, Target, record_of, run
 from harness.operations.replan import plan_anew
 from harness.operations.stop_control import RunControl
 from harness.procedures.plan import Plan
@@ -52,9 +55,11 @@ def _apply(context: click.Context, wanted: Wanted, plan: Plan | None = None, **_
     source.check_node(wanted.node if wanted.verb != "restore" else "")
     assert source.backend is not None, "Source.of saw to it"
     if source.is_cluster:
-        with operate.session(source.options, how) as work:
-            outcome = work.carry_out(wanted, plan or _foreseen(source, wanted, work.executor))
-        conclude(context, outcome, how)
+        expected = partial(_foreseen, source, wanted)
+        target = cluster.reference(source.options)
+        print_result(
+            context, apply_change(target, wanted, terminal_callbacks(how), how.settings("kube"), expected=expected), how
+        )
         return
     if how.dry_run is not None:
         todo = f"ovnswap plan {wanted.typed} shows what would be done; --backend kube asks a real one"
@@ -63,8 +68,9 @@ def _apply(context: click.Context, wanted: Wanted, plan: Plan | None = None, **_
         raise BadInput(f"--require-rehearsal has no effect with --backend {source.backend}", todo="leave it out")
     spec = lab_for(wanted, twin.lab_of(context, source))
     where = source.words()
-    journal_path = how.journal_path(source.backend)
-    with closing(RunJournal(journal_path)) as journal:
+    settings = how.settings(source.backend)
+    journal_path = settings.journal_path
+    with closing(RunJournal(journal_path, say)) as journal:
         say(f"on: {where}; it is removed afterwards, so nothing asks for confirmation")
         with labs.opened(source, spec) as executor:
             try:
@@ -76,8 +82,8 @@ def _apply(context: click.Context, wanted: Wanted, plan: Plan | None = None, **_
             for line in check_lines(made.checks):
                 say(line)
             view = executor.view()
-            journal.about |= {**record_of(how, source.backend, made, view).as_dict(), "plan": made.as_dict()}
-            journal.control = control = RunControl(made, how.conditions, say)
+            journal.about |= {**record_of(settings, made, view).as_dict(), "plan": made.as_dict()}
+            journal.control = control = RunControl(made, how.conditions, say, confirm_step)
             lab = Target(executor, source.backend, where)
             reporter = reporter_of(made, control, view, journal_path)
             outcome = run(lab, made, journal, reporter, how.pace, control)

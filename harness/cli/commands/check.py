@@ -8,16 +8,18 @@ from typing import TYPE_CHECKING
 
 import click
 
+from harness.cli.change_output import read_receipt
 from harness.cli.inputs import kubeconfig as cluster
 from harness.cli.inputs.cluster_source import ClusterSource
 from harness.cli.inputs.snapshot import ClusterSnapshot, look, told
 from harness.cli.options.common import FILE, files_argument, output_options, source_options, together
 from harness.cli.options.verbs import PlanGroup, add_saved, add_verbs
-from harness.cli.output import check_writable, write
+from harness.cli.output import check_writable, say, write
 from harness.cli.suggestions import completed, suggest
 from harness.cluster import DATABASES, ClusterView
 from harness.cluster.preflight import OK, REFUSED, WARN, Check
 from harness.errors import ExitCode, OvnswapError, PlanStale, Refused
+from harness.operations import connection
 from harness.operations.apply import ROLES
 from harness.operations.capabilities import check_capabilities
 from harness.operations.history import looked_at
@@ -82,7 +84,7 @@ def _check(
         with cluster.opened(source.options) as executor:
             checks = _on_the_cluster(executor)
             view, files = looked_at(executor)
-            found, uid = ClusterSnapshot(view, cluster.words(executor)), executor.installation.uid
+            found, uid = ClusterSnapshot(view, connection.words(executor)), executor.installation.uid
             made = _planned(view, asked, plan, inspect := _cached_files(executor, files), uid)
             if isinstance(made, Plan) and not made.refusals and all(one.verdict != REFUSED for one in checks):
                 checks += check_capabilities(executor, made, view, inspect)
@@ -130,7 +132,7 @@ def _cached_files(executor: KubernetesExecutor, known: Files) -> Look:
 def _on_the_cluster(executor: KubernetesExecutor) -> list[Check]:
     """Whether the role allows a run, and nobody else holds the lock."""
     held = Check("LOCK", OK, "nobody works on this cluster")
-    if (holder := cluster.lock_of(executor)[0]) is not None and holder.at_work:
+    if (holder := connection.lock_of(executor)[0]) is not None and holder.at_work:
         held = Check("LOCK", REFUSED, holder.words(), "two runs at once lose the majority", "wait for it")
     try:
         executor.require(*ROLES)
@@ -141,7 +143,9 @@ def _on_the_cluster(executor: KubernetesExecutor) -> list[Check]:
 
 def _check_receipt(plan: Plan, path: Path, least: str | None) -> Check:
     try:
-        found = require_rehearsal(plan, path, least or receipt.ALL, every_fault=least is not None)
+        found = require_rehearsal(
+            plan, path, least or receipt.ALL, every_fault=least is not None, read=read_receipt, say=say
+        )
     except OvnswapError as error:
         return Check("REHEARSAL", REFUSED, error.seen, error.why, error.todo)
     summary = f"{receipt.words(found)} ({path})"

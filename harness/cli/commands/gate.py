@@ -37,12 +37,12 @@ from harness.cli.inputs.programs import Program, check_alone, is_saved_plan, rea
 from harness.cli.options.budget import at_least_option, enough, seconds_of
 from harness.cli.options.common import DIRECTORY, FILE, PATH, details_option, from_option, output_options, shared_option
 from harness.cli.options.procedure import check_not_file_reference
-from harness.cli.options.run import state_directory
 from harness.cli.options.values import ClusterOptions, Options, versions_of
 from harness.cli.output import TELL_EVERY, check_writable, latest, make_directory, put, say, write
 from harness.cluster import Versions
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput, ExitCode, reading
+from harness.operations.settings import state_directory
 from harness.procedures.plan import is_python_procedure, load
 from harness.procedures.python_procedure import PythonProcedure
 from harness.rehearsal.verdict import Verdict

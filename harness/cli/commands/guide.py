@@ -10,6 +10,8 @@ from pathlib import Path
 
 import click
 
+from harness.cli.change_output import terminal_callbacks
+from harness.cli.inputs import kubeconfig as cluster
 from harness.cli.inputs import snapshot
 from harness.cli.inputs.cluster_source import ClusterSource
 from harness.cli.options.common import files_argument, source_options, together
@@ -54,7 +56,7 @@ def _guide(context: click.Context, asked: Wanted, plan: Plan | None = None, **_:
     source = ClusterSource.of(context)
     source.check_named()
     if source.is_cluster:
-        with operate.session(source.options, how) as work:
+        with operate.session(cluster.reference(source.options), how.settings("kube"), terminal_callbacks(how)) as work:
             executor = work.executor
             _Walk(asked, plan, lambda: (executor.view(), executor.files), work).go(how)
         return
@@ -112,7 +114,7 @@ class _Walk:
         if self.work is None:
             yield lambda _number, _step: None
             return
-        lock, record = self.work.lock, record_of(how, "kube", plan, view)
+        lock, record = self.work.lock, record_of(how.settings("kube"), plan, view)
         at: list[tuple[int, Step]] = []
 
         def note(number: int, step: Step) -> None:

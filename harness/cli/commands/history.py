@@ -10,12 +10,13 @@ import click
 from harness.cli.help_text import SectionCommand
 from harness.cli.inputs import kubeconfig as cluster
 from harness.cli.options.common import FILE, cluster_options, output_options
-from harness.cli.options.run import state_directory
 from harness.cli.options.values import ClusterOptions
 from harness.cli.output import check_writable, say, write
 from harness.cluster.run_record import DONE
 from harness.errors import BadInput, reading
+from harness.operations import connection
 from harness.operations.history import last_record, read_events
+from harness.operations.settings import state_directory
 from harness.procedures.plan import API_VERSION
 from harness.report import json_data as data
 from harness.report.page import render
@@ -73,7 +74,7 @@ def _list(options: ClusterOptions, form: str | None, path: Path | None) -> None:
                 found[record.run_id] = record
     if options.kube_context:
         with cluster.opened(options) as executor:
-            found |= {one.run_id: one for one in cluster.lock_of(executor)[1]}
+            found |= {one.run_id: one for one in connection.lock_of(executor)[1]}
     records = sorted(found.values(), key=lambda record: record.began or record.run_id)[-SHOWN:]
     if form == "json":
         write(data.dump({"apiVersion": API_VERSION, "kind": "Runs", "items": [r.as_dict() for r in records]}), path)

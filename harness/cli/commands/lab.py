@@ -20,13 +20,12 @@ from click.core import ParameterSource
 
 from harness.cli.help_text import SectionGroup
 from harness.cli.inputs.files import TextFiles
-from harness.cli.interrupts import handled
 from harness.cli.options.common import FILE, PATH, lab_options
 from harness.cli.output import check_writable, may_redraw, progress_console, say, write
 from harness.errors import BadInput, ExitCode
 from harness.executor import LabExecutor
 from harness.util import extras
-from harness.util.signals import held
+from harness.util.signals import handled, held
 
 COMMAND = "harness.lab.command"
 """In the ``meta`` of click's context: what stands behind ``--``."""

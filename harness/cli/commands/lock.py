@@ -9,6 +9,7 @@ from harness.cli.inputs import kubeconfig as cluster
 from harness.cli.options.common import kubeconfig_options, namespace_option, together
 from harness.cli.options.values import ClusterOptions
 from harness.cli.output import say, write
+from harness.operations import connection
 
 
 @click.group(cls=SectionGroup)
@@ -28,7 +29,7 @@ _options = together(kubeconfig_options, namespace_option)
 def show(**values: object) -> None:
     """Say who holds the lock, on which host, at which step."""
     with cluster.opened(ClusterOptions.of(values)) as executor:
-        holder = cluster.lock_of(executor)[0]
+        holder = connection.lock_of(executor)[0]
     write(holder.words() if holder is not None else "nobody holds the lock", None)
 
 

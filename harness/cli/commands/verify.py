@@ -16,6 +16,7 @@ from harness.cluster import CENTRAL, DATABASES, ClusterView, backup_file, health
 from harness.cluster.preflight import OK, REFUSED, WARN, Check
 from harness.cluster.run_record import DONE, RunRecord
 from harness.errors import ExitCode
+from harness.operations import connection
 from harness.operations.history import change_on, describe, looked_at, ways_on
 from harness.procedures.remedies import diagnose
 from harness.report.status import overview
@@ -38,7 +39,7 @@ def verify(context: click.Context, /, form: str | None, path: Path | None, detai
     check_writable(path)
     with cluster.opened(ClusterOptions.of(context.params)) as executor:
         view, files = looked_at(executor)
-        runs = cluster.lock_of(executor)[1]
+        runs = connection.lock_of(executor)[1]
         last = runs[-1] if runs else None
         if last is None:
             checks = [Check("RUN", OK, "this cluster remembers no run"), *diagnose(view, files)]

@@ -1,9 +1,9 @@
-"""Opens a real cluster from a kubeconfig for the commands, and describes it."""
+"""Opens a real cluster from a kubeconfig for the commands."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import AbstractContextManager, contextmanager
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -11,19 +11,14 @@ from harness import executors
 from harness.cli import suggestions as same_cluster
 from harness.cli.interrupts import undisturbed
 from harness.cli.options.values import ClusterOptions
-from harness.cluster import CENTRAL, ClusterView, NodeFiles
 from harness.executors import kube
+from harness.operations.connection import ClusterRef
 from harness.util.signals import held
 
 if TYPE_CHECKING:
-    from harness.cluster.run_record import RunRecord
     from harness.executors.kube.executor import KubernetesExecutor
-    from harness.executors.kube.lease import Holder
 
 OPTIONS = ("kube_context", "allow_cluster", "kubeconfig")
-
-LOOKED_INTO = 12
-"""Most nodes whose directory a read-only command lists without being asked: each needs a command in a pod."""
 
 
 @contextmanager
@@ -55,24 +50,14 @@ def load() -> None:
         executors.load("kube")
 
 
-def words(executor: KubernetesExecutor) -> str:
-    """Which cluster, for people and for reports."""
-    found, connection = executor.installation, executor.api.connection
-    release = f"Kube-OVN {found.release}" if found.release else f"Kube-OVN of image {found.image}"
-    return f"kube, {connection.context} ({connection.server}, {found.uid}): {release} in {found.namespace}"
+def reference(options: ClusterOptions) -> ClusterRef:
+    """Return the cluster that ``options`` identify. Its connections are made by :func:`opened`."""
 
+    class CommandLineCluster(ClusterRef):
+        def connect(
+            self, *, backups: Path | None = None, changes: bool = False
+        ) -> AbstractContextManager[KubernetesExecutor]:
+            return opened(options, backups=backups, changes=changes)
 
-def lock_of(executor: KubernetesExecutor) -> tuple[Holder | None, tuple[RunRecord, ...]]:
-    """The holder of the cluster's lock, or its last one, and the runs that the cluster remembers, the latest last."""
-    from harness.executors.kube import lease
-
-    return lease.look(executor.api, executor.installation.namespace)
-
-
-def files(executor: KubernetesExecutor, view: ClusterView) -> dict[str, NodeFiles]:
-    """The files on the nodes, those of ovn-central first, as far as a running pod there can see them."""
-    pods = {pod.node for pod in view.pods_of(CENTRAL)}
-    key = view.label[0]
-    wanted = [node.name for node in view.nodes if node.name in pods or key in node.labels]
-    wanted += [node.name for node in view.nodes if node.name not in wanted]
-    return {name: executor.files(name) for name in wanted[:LOOKED_INTO]}
+    context, uid = options.kube_context or "", options.allow_cluster or ""
+    return CommandLineCluster(context, uid, options.kubeconfig, options.namespace)

@@ -17,11 +17,11 @@ from harness.addons.pasted.collect import script
 from harness.cli.inputs import kubeconfig as cluster
 from harness.cli.inputs.cluster_source import DEFAULT_BACKEND, ClusterSource
 from harness.cli.interrupts import undisturbed
-from harness.cli.options.run import state_directory
 from harness.cli.output import say
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput, OvnswapError
 from harness.executor import LabExecutor, WaitTimeout
+from harness.operations.settings import state_directory
 from harness.tape import Tape
 from harness.util import private_files
 from harness.util.signals import held

@@ -19,6 +19,7 @@ from harness.cli.output import say
 from harness.cluster import ClusterView, Fact, NodeFiles, Remark
 from harness.cluster.addresses import is_ip
 from harness.errors import BadInput, reading
+from harness.operations import connection
 from harness.report.status import Change
 
 OLD = 2
@@ -63,7 +64,7 @@ def look(source: ClusterSource, *, partly: bool = False, whole: bool = True) -> 
             view, files = looked_at(real)
             check_names(view)
             change = change_on(real, view)
-            return ClusterSnapshot(view, cluster.words(real), files, change=change)
+            return ClusterSnapshot(view, connection.words(real), files, change=change)
     from harness.cli.inputs import new_cluster as labs  # loads the simulator
 
     with labs.opened(source) as lab:

@@ -1,6 +1,6 @@
 """Command-line handling of Python procedures: the ``--procedure`` option, and ``package.module:function`` as a verb.
 
-This module and ``ovnswap gate`` are the only places that turn a name into code that can be imported.
+Only this module, ``ovnswap gate`` and :mod:`harness.operations.changes` turn a name into code that can be imported.
 """
 
 from __future__ import annotations
@@ -13,10 +13,9 @@ from pathlib import Path
 import click
 
 from harness.cli.options.common import ProcedureName
-from harness.cluster.run_record import RunRecord
 from harness.errors import BadInput
 from harness.procedures.plan import BUILT_IN, is_python_procedure
-from harness.procedures.python_procedure import VERBS, ProcedureNotNamed, PythonProcedure, infer_verb
+from harness.procedures.python_procedure import VERBS, PythonProcedure
 from harness.procedures.request import Wanted
 
 continue_with_option = click.option(
@@ -83,27 +82,3 @@ def bind_procedure(wanted: Wanted) -> Wanted:
         seen = f"{function} cannot receive --accept-stall, --mend or --agents-at-once"
         raise BadInput(seen, why="it has no options parameter", todo="add the parameter, or remove the option")
     return replace(wanted, function=function)
-
-
-def request_to_continue(record: RunRecord, procedure: str | None, command: str) -> Wanted:
-    """Return the request that continues a recorded run. ``procedure`` is the value of ``--procedure`` for ``command``.
-
-    Anyone who can edit the Lease or the journal controls the record. The procedure in it is therefore never imported.
-    """
-    wanted = Wanted.of(record)
-    if procedure is None:
-        if is_python_procedure(record.procedure):
-            raise ProcedureNotNamed(
-                f"the run used the Python procedure {record.procedure}",
-                why="ovnswap imports only code that you name on the command line",
-                todo=f"ovnswap {command} --procedure {record.procedure}; "
-                f"to use the built-in procedure instead: ovnswap {command} --procedure guarded",
-            )
-        return wanted
-    if not is_python_procedure(procedure):
-        return replace(wanted, procedure=procedure)
-    function = PythonProcedure.from_argument(procedure)
-    if procedure != record.procedure and infer_verb(function.function) not in ("", record.verb):
-        raise BadInput(f"{procedure} cannot continue {record.words}", todo=f"name a procedure for {record.verb}")
-    function.accepts_options(function.resolve_verb(record.verb))
-    return replace(wanted, procedure=procedure, function=function)

@@ -9,12 +9,12 @@ from datetime import UTC, datetime
 from pathlib import Path
 
 import click
-import platformdirs
 from click.core import ParameterSource
 
 from harness.cli.help_text import RARELY
 from harness.cli.options.common import DIRECTORY, FILE, PATH, output_options, section, together
 from harness.cli.output import check_writable
+from harness.operations.settings import RunSettings
 from harness.operations.stop_control import Conditions
 from harness.runner import Pace
 
@@ -125,13 +125,22 @@ class Run:
         return f"{backend}-{self.stamp}"
 
     def journal_path(self, backend: str) -> Path:
-        """Where it was asked for, or a directory for each run where the system keeps what programs remember."""
-        return self.journal or state_directory() / self.run_id(backend) / "journal.jsonl"
+        """Return the path of the run's journal."""
+        return self.settings(backend).journal_path
 
-
-def state_directory() -> Path:
-    """The directory that has a folder for each run of this user on this machine."""
-    return platformdirs.user_state_path("ovnswap")
+    def settings(self, backend: str) -> RunSettings:
+        """Return the options that affect the run itself, as opposed to its prompts and output."""
+        return RunSettings(
+            journal=self.journal,
+            backups=self.backups,
+            conditions=self.conditions,
+            rehearsal=self.rehearsal,
+            dry_run=self.dry_run is not None,
+            no_writes=self.no_writes,
+            pace=self.pace,
+            command=self.command,
+            run_id=self.run_id(backend),
+        )
 
 
 def typed(context: click.Context) -> str:

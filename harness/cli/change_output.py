@@ -1,0 +1,126 @@
+"""Prompts, progress display and final output of the commands that apply, resume and abort a change."""
+
+from __future__ import annotations
+
+import contextlib
+import sys
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+import click
+
+from harness.cli.inputs.files import TextFiles
+from harness.cli.options.run import Run
+from harness.cli.output import ReaderGone, deliver, may_redraw, progress_console, say, write
+from harness.cli.suggestions import completed
+from harness.cluster import ClusterView
+from harness.cluster.addresses import is_ip
+from harness.errors import BadInput, ExitCode, Interrupted
+from harness.operations.callbacks import Callbacks, Proposal
+from harness.operations.result import ChangeResult, ResultKind
+from harness.operations.stop_control import RunControl
+from harness.procedures.plan import Plan
+from harness.rehearsal.durations import durations
+from harness.report import json_data as data
+from harness.report.page import render
+from harness.report.plan_text import plan_lines
+from harness.report.run_live import LiveReporter, PlainReporter, Reporter
+from harness.report.run_outcome import Outcome, outcome_data, outcome_lines, outcome_page
+from harness.report.text import checklist
+from harness.util.quoting import word
+
+if TYPE_CHECKING:
+    from harness.executors.kube.executor import KubernetesExecutor
+
+
+def terminal_callbacks(how: Run) -> Callbacks:
+    """Return the callbacks that print to stderr and prompt on the terminal."""
+
+    def confirm_proposal(proposal: Proposal) -> bool:
+        confirm(proposal.plan, proposal.executor, how.yes, proposal.until)  # This raises unless the user confirms.
+        return True
+
+    return Callbacks(
+        confirm=confirm_proposal,
+        on_message=say,
+        confirm_step=confirm_step,
+        create_reporter=reporter_of,
+        read_receipt=read_receipt,
+    )
+
+
+def read_receipt(path: Path) -> str:
+    """Read the argument of ``--require-rehearsal``, which can be ``-`` for stdin."""
+    return TextFiles().read(str(path), "--require-rehearsal")
+
+
+def confirm(plan: Plan, executor: KubernetesExecutor, yes: bool, until: str = "") -> None:
+    """Print the plan, and ask the user to confirm it by entering the node's name.
+
+    Raises :class:`BadInput` if stdin is not a terminal, and :class:`Interrupted` if the name does not match.
+    """
+    view = executor.view()
+    for line in plan_lines(plan, plan.forecast(view), times=durations(plan, view)):
+        say(line)
+    if until:
+        say(f"Of these steps it does only the first: it stops as soon as {until}.")
+    if yes or plan.refusals:  # refused plans end in the runner, with their reasons
+        return
+    named = [target.node for target in (plan.old, plan.new) if target is not None and not is_ip(target.node)]
+    name = next(iter(named), plan.target.node)
+    where = executor.api.connection
+    if not sys.stdin.isatty():
+        why = "this changes a real cluster, and there is nobody to ask"
+        raise BadInput("not confirmed", why=why, todo="look at the plan above, then add --yes")
+    question = f"To do this on {where.context} ({where.server}), type the node's name ({name})"
+    if click.prompt(question, default="", show_default=False, err=True).strip() != name:
+        raise Interrupted("not confirmed", why="nothing was changed", todo="the same command asks again")
+
+
+def confirm_step(question: str) -> bool:
+    """Ask whether to continue. A closed terminal counts as "no", so that the run still reaches a safe point."""
+    try:
+        return click.confirm(question, default=True, err=True)
+    except OSError:
+        return False
+    except click.Abort as abort:  # click raises this for both Ctrl-C and the end of input.
+        if isinstance(abort.__context__, EOFError):
+            return False
+        raise
+
+
+def print_result(context: click.Context, result: ChangeResult, how: Run) -> None:
+    """Print the result of an operation, and exit with its code if it failed."""
+    if result.kind is ResultKind.DRY_RUN:
+        write(checklist(list(result.checks)), None)
+        raise click.exceptions.Exit(result.exit_code)
+    if result.kind is ResultKind.PLAN_RAN and result.outcome is not None:
+        conclude(context, result.outcome, how)
+
+
+def reporter_of(plan: Plan, control: RunControl, view: ClusterView, log: Path) -> Reporter:
+    """A picture on a terminal, lines elsewhere."""
+    console = progress_console()
+    if not may_redraw(console) or control.conditions.ask:  # nothing may be drawn over a question
+        return PlainReporter(say)
+    awaited = [step.done_when(view) for step in plan.steps]
+    return LiveReporter(console, plan, control, durations(plan, view).seconds, awaited, str(log))
+
+
+def conclude(context: click.Context, outcome: Outcome, how: Run) -> None:
+    """Print the result, draw the page, and end with the run's own error or exit code."""
+    text = data.dump(outcome_data(outcome)) if how.form == "json" else completed("\n".join(outcome_lines(outcome)))
+    with contextlib.suppress(ReaderGone):  # A closed pipe must not hide the run's exit code.
+        deliver(text, how.path, folds=how.form != "json")
+    if how.report is not None:
+        try:
+            write(render(outcome_page(outcome, how.command)), how.report)
+        except BadInput as error:
+            say(f"note: {error.seen}; ovnswap history {word(outcome.journal)} --report FILE.html draws the page anew")
+    if outcome.error is not None:
+        raise outcome.error
+    if outcome.exit_code is not ExitCode.OK:
+        found = (*outcome.broken, *(outcome.end.problems if outcome.end is not None else ()))
+        end = "there was an outage" if outcome.end is None or found[0] in outcome.outages else "the end is not in order"
+        say(f"ovnswap: failed: every step was done, and {end}: {found[0]} -> ovnswap status")
+        context.exit(outcome.exit_code)

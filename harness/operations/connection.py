@@ -1,0 +1,65 @@
+"""Identifies a real cluster, connects to it, and reads its lock and database files."""
+
+from __future__ import annotations
+
+from contextlib import AbstractContextManager, closing
+from dataclasses import dataclass
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from harness.cluster import CENTRAL, ClusterView, NodeFiles
+from harness.executors import kube
+
+if TYPE_CHECKING:
+    from harness.cluster.run_record import RunRecord
+    from harness.executors.kube.executor import KubernetesExecutor
+    from harness.executors.kube.lease import Holder
+
+LOOKED_INTO = 12
+"""Most nodes whose directory a read-only command lists without being asked: each needs a command in a pod."""
+
+
+@dataclass(frozen=True)
+class ClusterRef:
+    """A real cluster, identified by both a kubeconfig context and the UID of its kube-system namespace."""
+
+    context: str
+    uid: str
+    kubeconfig: Path | None = None
+    namespace: str | None = None
+    """The namespace of ovn-central. By default, it is discovered."""
+
+    def connect(
+        self, *, backups: Path | None = None, changes: bool = False
+    ) -> AbstractContextManager[KubernetesExecutor]:
+        """Connect for the duration of a ``with`` block. ``changes`` allows the creation of helper pods.
+
+        Raises :class:`BadInput` if the context or the UID is missing, or if the context leads to another cluster.
+        """
+        executor = kube.connect(
+            self.kubeconfig, self.context, self.uid, namespace=self.namespace, backups=backups, may_create_pods=changes
+        )
+        return closing(executor)
+
+
+def words(executor: KubernetesExecutor) -> str:
+    """Return a human-readable description of the cluster."""
+    found, connection = executor.installation, executor.api.connection
+    release = f"Kube-OVN {found.release}" if found.release else f"Kube-OVN of image {found.image}"
+    return f"kube, {connection.context} ({connection.server}, {found.uid}): {release} in {found.namespace}"
+
+
+def lock_of(executor: KubernetesExecutor) -> tuple[Holder | None, tuple[RunRecord, ...]]:
+    """The holder of the cluster's lock, or its last one, and the runs that the cluster remembers, the latest last."""
+    from harness.executors.kube import lease
+
+    return lease.look(executor.api, executor.installation.namespace)
+
+
+def files(executor: KubernetesExecutor, view: ClusterView) -> dict[str, NodeFiles]:
+    """The files on the nodes, those of ovn-central first, as far as a running pod there can see them."""
+    pods = {pod.node for pod in view.pods_of(CENTRAL)}
+    key = view.label[0]
+    wanted = [node.name for node in view.nodes if node.name in pods or key in node.labels]
+    wanted += [node.name for node in view.nodes if node.name not in wanted]
+    return {name: executor.files(name) for name in wanted[:LOOKED_INTO]}
