@@ -26,7 +26,10 @@ TURN = 0.5
 MEASURED = """
 import dataclasses, itertools, os, sys
 from harness.__main__ import main
-from harness.rehearsal.search import rehearse, worker_pool
+try:
+    from harness.rehearsal import campaign as rehearse, worker_pool
+except ImportError:  # The release that is measured for comparison has the old layout.
+    from harness.search import rehearse, worker_pool
 
 every, sample, once = sys.argv.pop(1) == "True", int(sys.argv.pop(1)), []
 tries, compared, cpu = rehearse._try, rehearse._compared, lambda: sum(os.times()[:4])

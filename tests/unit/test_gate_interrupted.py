@@ -96,7 +96,7 @@ def test_workers_that_heed_nothing_are_ended_without_an_error_in_the_pool(monkey
 
 KILLED = """
 import os, signal
-from harness.rehearsal.search import worker_pool
+from harness.rehearsal import worker_pool
 
 if __name__ == "__main__":
     found = worker_pool.ordered_map(abs, range(100), 2)
@@ -111,7 +111,7 @@ from dataclasses import replace
 from harness.procedures.request import Wanted
 from harness.rehearsal.case import Case, PlannedFault
 from harness.rehearsal.single_run import RehearsalRun
-from harness.rehearsal.search import worker_pool
+from harness.rehearsal import worker_pool
 
 def never_ends(run, case):
     print("a copy runs", flush=True)

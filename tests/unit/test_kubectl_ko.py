@@ -10,7 +10,7 @@ import pytest
 from support_executor import World
 from support_views import Cluster, healthy, names_of
 
-from harness.addons.lab import shell as console
+from harness.addons import lab
 from harness.cluster import Database
 from harness.procedures.steps import kubectl_ko
 
@@ -26,7 +26,7 @@ def labelled(cluster: Cluster, what: str, name: str, value: str) -> Cluster:
 def test_the_labs_own_plugin_says_the_same_where_there_is_no_leader(tmp_path: Path, database: Database) -> None:
     (tmp_path / "kubectl").write_text("#!/bin/sh\n")
     (tmp_path / "kubectl").chmod(0o755)
-    plugin = Path(console.__file__).parent / "programs" / "kubectl-ko"
+    plugin = Path(lab.__file__).parent / "programs" / "kubectl-ko"
     path = {"PATH": f"{tmp_path}:{os.environ['PATH']}"}
     told = subprocess.run(
         ["sh", plugin, database.value, "status"], env=path, capture_output=True, text=True, check=False

@@ -202,8 +202,8 @@ def test_a_case_has_the_same_digest_in_every_process() -> None:
     case = Case(REMOVE.wanted, REMOVE.spec, (PlannedFault(9, Position.DURING, "crash", FIRST),), 1)
     here = single_run.run(case).digest
     code = (
-        "import pickle, sys; from harness.rehearsal.search import trial; "
-        "print(trial.run(pickle.loads(bytes.fromhex(sys.argv[1]))).digest)"
+        "import pickle, sys; from harness.rehearsal import single_run; "
+        "print(single_run.run(pickle.loads(bytes.fromhex(sys.argv[1]))).digest)"
     )
     command = [sys.executable, "-c", code, pickle.dumps(case).hex()]
     for seed in ("0", "4242"):

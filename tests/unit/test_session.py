@@ -56,7 +56,7 @@ def test_a_change_that_no_property_knows_is_not_made() -> None:
 
     with closing(create("sim", ClusterSpec(members=3))) as lab:
         session = JudgedSession(lab)
-        with pytest.raises(TypeError, match=r"'reboot'.*mutations\.CHANGES"):
+        with pytest.raises(TypeError, match=r"'reboot'.*actions\.CHANGES"):
             session.perform(Action(reboot, LEAVER))
         assert (done, session.acts) == ([], 0)
 
