@@ -1,6 +1,8 @@
-"""ovnswap as a library: what ``from harness import ...`` offers is its documented surface (``README.md``).
+"""ovnswap as a library: plan, rehearse and apply membership changes of Kube-OVN's ovn-central.
 
-Each name is imported when it is first used (PEP 562), so that ``import harness`` costs nothing.
+The public API consists of ``__all__`` and the modules documented in ``README.md``, so start with that file.
+``docs/architecture.md`` describes the packages. Each name is imported on first use (PEP 562), which keeps
+``import harness`` fast.
 """
 
 from __future__ import annotations

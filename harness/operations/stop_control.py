@@ -155,7 +155,7 @@ class RunControl:
                 self.ask(f"a write in {database} has waited for {stall:.0f} s")
 
     def before(self, number: int, view: ClusterView) -> str:
-        """See :class:`harness.runner.Control`."""
+        """See :class:`harness.runner.runner.Control`."""
         self._bound = self._bound or Binding.of(view)
         if self.plan.verb != "recover" and (other := self._bound.is_other(view)):  # a recovery makes a new cluster
             todo = "ovnswap status says which cluster has the data, and what to do"
