@@ -32,6 +32,9 @@ from harness.cluster.health import majority
 from harness.cluster.preflight import INTEGRITY_CHECK_RELEASES, OK, REFUSED, WARN, Check
 from harness.errors import BadInput, NothingToDo
 from harness.procedures import steps
+from harness.procedures.advice_tags import (
+    Advice,
+)
 from harness.procedures.diagnosis.base import Files
 from harness.procedures.diagnosis.conditions import tls
 from harness.procedures.diagnosis.servers import ago
@@ -39,11 +42,12 @@ from harness.procedures.diagnosis.unread_files import check_readable
 from harness.procedures.membership import restartable_pods, tell_clients
 from harness.procedures.plan import Plan
 from harness.procedures.planning import lookup
-from harness.procedures.recover_errors import LOOKS, in_container, no_copy, not_seen
+from harness.procedures.recover_errors import in_container, no_copy, not_seen, recommend_apply
 from harness.procedures.repair import is_needed, listing
 from harness.procedures.steps import Step
 from harness.procedures.steps.repair import stale_entries
 from harness.util.quoting import word
+from harness.util.tagged_text import tag
 
 Further = dict[Database, tuple[DatabaseCopy, ...]]
 """Copies that may have rows which the leader's cluster lacks."""
@@ -216,7 +220,7 @@ def _reject_foreign_copy(view: ClusterView, chosen: list[DatabaseCopy]) -> None:
     if copy is None or any(view.leader(database) is None for database in DATABASES):
         return
     hosts = ", ".join(host for _, host in copy.members)
-    raise BadInput(
+    raise _copy_choice_error(
         f"the database files on {copy.node} belong to another Kubernetes cluster",
         why=f"none of their members is known here: {hosts}",
         todo=f"keep the running databases; ovnswap plan add {word(copy.node)} sets these files aside. If you do need "
@@ -231,7 +235,7 @@ def _from_file(view: ClusterView, name: str, copies: tuple[DatabaseCopy, ...], a
     found = next((one for one in here if one.name == file and one.is_kept and one.members), None)
     if found is None:
         known = ", ".join(one.name for one in here if one.is_kept)
-        todo = f"{node} has {known}" if known else f"ovnswap status -v lists them; ovnswap apply {asked} {LOOKS}"
+        todo = f"{node} has {known}" if known else recommend_apply(asked, before="ovnswap status -v lists them; ")
         raise BadInput(f"{name} is no copy that was set aside and can be read", todo=todo)
     database = found.database
     if was_replaced(found, copies):
@@ -272,6 +276,11 @@ def _is_stopped(view: ClusterView) -> bool:
     return lookup.central(view).replicas == 0
 
 
+def _copy_choice_error(seen: str, *, todo: str, why: str = "") -> BadInput:
+    """Return an error that the operator resolves by selecting a copy with ``--copy``."""
+    return BadInput(seen, why=why, todo=tag(todo, Advice.CHOOSE_COPY))
+
+
 def _which_counts(view: ClusterView, further: Further) -> BadInput:
     """The question which of two copies counts: that of the leader, or one with rows that the leader lacks."""
     database, held = next(iter(further.items()))
@@ -279,7 +288,7 @@ def _which_counts(view: ClusterView, further: Further) -> BadInput:
     leader = pair[0] if pair is not None else ""
     keep = keeping(view, leader, held[0].node)
     if len(held[0].members) == 1 and held[0].node in dict(view.statuses(database)):
-        return BadInput(
+        return _copy_choice_error(
             f"{' and '.join(map(str, further))}: {names} leads a cluster of its own, and clients write there and to "
             f"that of {leader}",
             why=f"{how_far(held)}; it was founded with an empty disk",
@@ -290,7 +299,7 @@ def _which_counts(view: ClusterView, further: Further) -> BadInput:
         f"keep the running cluster and set the other copy aside: {keep}",
         f"rebuild from the data on {held[0].node}: --copy {held[0].node}",
     )
-    return BadInput(
+    return _copy_choice_error(
         f"{' and '.join(map(str, further))}: {names} may have rows that the cluster of {leader} lacks",
         why=f"{how_far(held)}; what clients have written since {leader} leads is in its cluster alone",
         todo="; or ".join(options if is_serving(view) else reversed(options)),
@@ -334,7 +343,7 @@ def _clusters(database: Database, found: list[DatabaseCopy], copy: str, every: l
         rivals = [one for one in found if one.cluster_id in clusters]
         best = {one.cluster_id: one for one in reversed(furthest_first(rivals))}
         larger = sorted(best.values(), key=lambda one: -len(one.members))
-        raise BadInput(
+        raise _copy_choice_error(
             f"{', '.join(dict.fromkeys(one.node for one in rivals))} have copies of different clusters of {database}",
             why=how_far(rivals),
             todo="name the one whose rows count: "
@@ -352,7 +361,8 @@ def _chosen(view: ClusterView, lost: list[Loss], copy: str, asked: str) -> Node:
             # With its file's name, as the node's name alone would give up the copy of the other database.
             other += f"/{without[0].database.file}" * (len(without) < len(lost))
             first = f"{names} first: ovnswap plan {asked.replace(f'--copy {word(copy)}', other)}"
-            raise BadInput(f"{copy} has no copy of {names}", todo=other if len(without) == len(lost) else first)
+            todo = other if len(without) == len(lost) else first
+            raise _copy_choice_error(f"{copy} has no copy of {names}", todo=todo)
         return node
     for held in lost[0].copies:
         rivals = [(loss, loss.on(held.node)) for loss in lost]
@@ -363,7 +373,7 @@ def _chosen(view: ClusterView, lost: list[Loss], copy: str, asked: str) -> Node:
             raise _unknown_terms(view, loss, asked)
     names = "; ".join(f"{loss.database}: {loss.best.node}" for loss in lost)
     todo = f"accept what one of them has: --copy {lost[0].best.node}"
-    raise BadInput("no node has the best copy of both databases", why=names, todo=todo)
+    raise _copy_choice_error("no node has the best copy of both databases", why=names, todo=todo)
 
 
 def _unknown_terms(view: ClusterView, loss: Loss, typed: str) -> BadInput:
@@ -372,11 +382,12 @@ def _unknown_terms(view: ClusterView, loss: Loss, typed: str) -> BadInput:
     names = " or ".join(one.node for one in rivals)
     asked = f"ovsdb-tool show-log /etc/ovn/{loss.database.file} | grep -B1 -E '^ (index|prev_term)' | tail -n 2"
     lines = [in_container(view, one.node, asked) for one in rivals]
+    alternative = "; or, without that access: the higher term is the best copy, of one term the higher index; "
+    alternative += f"name it with --copy NODE: {'; '.join(lines)}"
     return BadInput(
         f"{loss.database}: it is not known whether {names} has the best copy",
         why="cluster/status does not tell the last entry's term, and a longer copy of an older term lacks later writes",
-        todo=f"ovnswap apply {typed} {LOOKS}; or, without that access: the higher term is the best copy, of one term "
-        f"the higher index; name it with --copy NODE: {'; '.join(lines)}",
+        todo=recommend_apply(typed, after=alternative),
     )
 
 
@@ -548,10 +559,11 @@ def _checks(
         said = " ".join(f"--gone {name}" for name in names)
         seen = f"{' and '.join(names)} may come back with {'its copy' if len(names) == 1 else 'their copies'}"
         why = "a member that comes back with its disk mends everything, and nothing is lost"
-        todo = f"start {' and '.join(names)} again; "
+        if_gone = f"if {'it is' if len(names) == 1 else 'they are'} gone for good: ovnswap plan {typed} {said}"
+        todo = tag(f"start {' and '.join(names)} again; {if_gone}", Advice.START_NODES_OR_ELSE)
         if unseen := " and ".join(view.name_at(host) for host in away if _runs(view, host) and view.knows(Fact.NODES)):
-            todo = f"nobody has looked at the databases' files on {unseen}: ovnswap apply {typed} {LOOKS}; or, "
-        todo += f"if {'it is' if len(names) == 1 else 'they are'} gone for good: ovnswap plan {typed} {said}"
+            unread = f"nobody has looked at the databases' files on {unseen}: "
+            todo = recommend_apply(typed, before=unread, after=f"; or, {if_gone}")
         checks.append(Check("AWAY", REFUSED, seen, why, todo, hosts=away))
     release = view.versions.kube_ovn
     if release in INTEGRITY_CHECK_RELEASES and len(after) > 1:

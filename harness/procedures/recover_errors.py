@@ -7,13 +7,29 @@ from collections.abc import Iterable, Sequence
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Fact, Node
 from harness.cluster.database_copy import LAST_COPY, Look, places
 from harness.errors import BadInput
+from harness.procedures.advice_tags import (
+    Advice,
+    InlineCommand,
+    NeedsAccess,
+    request_output,
+)
 from harness.procedures.planning import lookup
 from harness.procedures.steps import Label, Scale, SetEnv
 from harness.procedures.steps import command_lines as lines
 from harness.util.quoting import clean, only_on, word
+from harness.util.tagged_text import tag
 
 LOOKS = "looks, and asks before it changes anything"
 """Follows a command of ``apply``, where files can only be read by a pod that is made for it."""
+
+
+def recommend_apply(command: str, *, before: str = "", after: str = "") -> str:
+    """Return the advice to run ``ovnswap apply COMMAND``, which can read the database files in the cluster.
+
+    ``before`` introduces the recommendation, and ``after`` offers alternatives.
+    """
+    recommendation = f"{before}ovnswap apply {command} {LOOKS}"
+    return tag(recommendation + after, NeedsAccess(recommendation))
 
 
 def no_copy(
@@ -24,7 +40,7 @@ def no_copy(
     which = _and(missing)
     left = f"no copy of {which} is left on any node that can be reached"
     if kept := _put_back(view, look):
-        return BadInput(left, todo=kept)
+        return BadInput(left, todo=tag(kept, Advice.NO_COPY))
     here = [node for node in places(view) if node.ready]
     unseen = [node for node in here if not _is_known(look, node, missing)]
     if waiting := [node.name for node in unseen if not {node.name, node.address}.intersection(gone)]:
@@ -48,12 +64,13 @@ def no_copy(
     unread = [(node, database) for node in here for database in missing if _is_unread(view, node, database, look)]
     if not unread:
         former = "a node that was a member once may still have files, and --copy NODE looks there"
-        return BadInput(left, why=former, todo=f"begin with empty databases: {backup}")
+        return BadInput(left, why=former, todo=tag(f"begin with empty databases: {backup}", Advice.NO_COPY))
     asked = (in_container(view, node.name, f"ovsdb-tool db-cid /etc/ovn/{db.file}") for node, db in unread)
+    todo = f"see what is wrong with them: {'; '.join(asked)}; if nothing mends them, begin without: {backup}"
     return BadInput(
         f"no copy of {which} could be read from {_and(f'{db.file} on {node.name}' for node, db in unread)}",
         why="the files are there: they are damaged, or their servers have never joined",
-        todo=f"see what is wrong with them: {'; '.join(asked)}; if nothing mends them, begin without: {backup}",
+        todo=tag(todo, Advice.NO_COPY),
     )
 
 
@@ -83,22 +100,22 @@ def _is_known(look: Look, node: Node, databases: Sequence[Database]) -> bool:
 def not_seen(view: ClusterView, missing: Sequence[Database], nodes: Sequence[str], typed: str) -> BadInput:
     """The question what the copies are on nodes where nobody has looked, and whose servers have not answered."""
     pods = [pod for name in nodes if (pod := view.central_pod(name)) and pod.phase == "Running" and not pod.reason]
-    looks = f"ovnswap apply {typed} {LOOKS}"
     if not (pods and missing and view.unknown):  # only a text can be added to
         return BadInput(
             f"nobody has looked at the databases' files on {_and(nodes)}",
             why="where ovn-central does not run, a look takes a pod there, and a plan makes none",
-            todo=looks,
+            todo=recommend_apply(typed),
         )
     asked = [
         f"until {lines.status(view, pod.name, database)}; do sleep 2; done" for database in missing for pod in pods
     ]
     was_asked = all(view.report(database, str(pod.node)) is not None for database in missing for pod in pods)
-    first = f"{looks}; or, without that access, " * was_asked
+    request, command = request_output(", once they answer"), "; ".join(asked)
+    todo = tag(f"{request}: {command}", InlineCommand(request, command))
     return BadInput(
         f"no status of {_and(missing)} from {' or '.join(str(pod.node) for pod in pods)}",
         why="it tells what the copy there has; without a majority the servers end and start again",
-        todo=f"{first}add what this prints, once they answer: {'; '.join(asked)}",
+        todo=recommend_apply(typed, after=f"; or, without that access, {todo}") if was_asked else todo,
     )
 
 

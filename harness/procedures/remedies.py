@@ -13,14 +13,22 @@ from harness.cluster.database_copy import places, recover_from
 from harness.cluster.preflight import REFUSED, Check
 from harness.errors import OvnswapError, Refused
 from harness.procedures import diagnosis
+from harness.procedures.advice_tags import (
+    Advice,
+    InlineCommand,
+    NeedsAccess,
+    OutputRequest,
+    UnresponsivePod,
+    request_output,
+)
 from harness.procedures.diagnosis import advice_commands as kubectl
 from harness.procedures.diagnosis import node_lists as lists
 from harness.procedures.diagnosis.conditions import access
 from harness.procedures.diagnosis.conditions import stale_input as between
 from harness.procedures.plan import Plan
-from harness.procedures.recover_errors import LOOKS
 from harness.procedures.request import Look, Wanted, make
 from harness.util.quoting import word
+from harness.util.tagged_text import find_tag, has_tag, keep_tags, tag
 
 DOES = {
     "repair": "let its servers start anew with a copy from the others",
@@ -37,8 +45,6 @@ SET_LISTS = "set Kubernetes' lists to the members that raft has"
 NO_WAY = "wait a minute, then look again"
 OPEN = ("AWAY", "MAJORITY", "LEFT", "FIRST", "Q-ROLL")
 """Checks of plans that say what is in their way, and name nothing that was tried."""
-_NO_COPY = re.compile(r"no copy of [^:]*: (?!start )")
-_ONLY_START = re.compile(r"start [^;]* again")
 
 
 def diagnose(
@@ -48,11 +54,11 @@ def diagnose(
     order. ``files`` are the database directories that were looked at, by node; ``begun``: a run is not over."""
     ways = WaysOut(view, (files or {}).get, begun=begun)
     found = [ways.told(check) for check in diagnosis.findings(view, files)]
-    asks = [check for check in found if check.todo.startswith("add what")]
-    if len(asked := tuple(dict.fromkeys(line for check in asks for line in check.commands))) > 1:  # people paste once
-        found[found.index(asks[0])] = replace(
-            asks[0], todo=asks[0].todo.replace("this prints", "these print"), commands=asked
-        )
+    requests = [(check, request) for check in found if (request := find_tag(check.todo, OutputRequest))]
+    commands = tuple(dict.fromkeys(line for check, _ in requests for line in check.commands))
+    if len(commands) > 1:  # List all commands under the first finding, so that the user pastes output only once.
+        first, request = requests[0]
+        found[found.index(first)] = replace(first, todo=request_output(request.suffix, several=True), commands=commands)
     return tuple(found)
 
 
@@ -73,12 +79,18 @@ def plan_for(wanted: Wanted, view: ClusterView, look: Look) -> Plan:
     own = re.escape(word(wanted.spare or wanted.node))
     plain = re.compile(rf"(?<=ovnswap apply )(?:repair|readdress) {own}(?= compares)")
     whole = (lambda _: wanted.typed) if wanted.verb in ("add", "replace", "repair", "readdress") else r"\g<0>"
-    checks = [ways.told(replace(check, todo=plain.sub(whole, check.todo))) for check in plan.checks]
+    checks = [ways.told(replace(one, todo=keep_tags(plain.sub(whole, one.todo), one.todo))) for one in plan.checks]
     if not wanted.mend and ways.grants(mended):
         at = next(number for number, check in enumerate(checks) if check.verdict == REFUSED)
         offer = f"{checks[at].todo}; or, if nobody else changes the cluster now: ovnswap plan {mended.typed}"
         checks[at] = replace(checks[at], todo=offer)
     return replace(plan, checks=tuple(checks))
+
+
+def _prefix_advice(prefix: str, advice: str) -> str:
+    """Return ``advice`` after ``prefix``. Only the need for cluster access still applies to the combined advice."""
+    combined = prefix + advice
+    return tag(combined, Advice.ONLY_WITH_ACCESS) if has_tag(advice, Advice.ONLY_WITH_ACCESS) else combined
 
 
 class WaysOut:
@@ -102,16 +114,16 @@ class WaysOut:
         found = self._way(check, set())
         if not found.todo and self._begun:  # the run's lists only stay while something else helps
             found = replace(found, todo=SET_LISTS if (typed := lists.typed(self._view, ())) else "", commands=typed)
-        elif self._begun and _ONLY_START.fullmatch(found.todo):
+        elif self._begun and has_tag(found.todo, Advice.ONLY_START_NODES):
             other = WaysOut(self._seen, self._look).told(check)
             found = found if other.commands else other  # these would undo the run: the refusal of resume has them
-        if found.todo and not (self._view.unknown and found.todo.endswith(LOOKS)):
+        if found.todo and not (self._view.unknown and has_tag(found.todo, Advice.ONLY_WITH_ACCESS)):
             return replace(check, todo=found.todo, commands=found.commands)
         pods = {node.name: self._view.central_pod(node.name) for node in self._nodes(check)}
         stuck = tuple(kubectl.log(self._view, name) for name, pod in pods.items() if pod is None or not pod.ready)
         then = "; without that access" if found.todo else "; if it stays"
         todo = (found.todo or NO_WAY) + f"{then}, see why the pods do not run" * bool(stuck)
-        return replace(check, todo=todo, commands=stuck)
+        return replace(check, todo=todo if found.todo else tag(todo, Advice.WAIT), commands=stuck)
 
     def _nodes(self, check: Check) -> list[Node]:
         """The nodes that ``check`` is about: all members if it names none."""
@@ -124,8 +136,9 @@ class WaysOut:
         is granted; without ``todo`` if there is nothing."""
         if check.id == "LAST-COPY":
             return self._with_last_copy(check)
-        if check.todo.startswith("its pod runs") and (way := self._granted(replace(check, todo=""), tried)).todo:
-            return replace(way, todo=f"{check.todo.partition(' restart')[0]} {way.todo}")
+        pod = find_tag(check.todo, UnresponsivePod)
+        if pod is not None and (way := self._granted(replace(check, todo=""), tried)).todo:
+            return replace(way, todo=_prefix_advice(f"{pod.preamble} ", way.todo))
         if check.todo and check.id != "PODS":
             return check
         if not (tried or self._begun) and lists.is_held(self._view) and (rest := self.rest_of_change()):
@@ -145,12 +158,16 @@ class WaysOut:
         moved = "" if tried else self._moved()
         found, down = self._granted(check, tried), [node.name for node in nodes if not node.ready]
         if moved and not down:
-            return replace(found, todo=f"{moved}; if that can't be, {found.todo}" if found.todo else moved)
-        if not down or (found.todo.startswith("start ") and not _ONLY_START.fullmatch(found.todo)):
+            return replace(
+                found, todo=_prefix_advice(f"{moved}; if that can't be, ", found.todo) if found.todo else moved
+            )
+        if not down or has_tag(found.todo, Advice.START_NODES_OR_ELSE):
             return found
-        other = found.todo if not found.todo.startswith("start ") else ""
-        gone = f"; if {'it is' if len(down) == 1 else 'they are'} gone for good, {other}" if other else ""
-        return replace(found, todo=f"start {' and '.join(down)} again{gone}")
+        start = f"start {' and '.join(down)} again"
+        if not found.todo or has_tag(found.todo, Advice.ONLY_START_NODES):
+            return replace(found, todo=tag(start, Advice.ONLY_START_NODES))
+        if_gone = f"{start}; if {'it is' if len(down) == 1 else 'they are'} gone for good, "
+        return replace(found, todo=tag(_prefix_advice(if_gone, found.todo), Advice.START_NODES_OR_ELSE))
 
     def _with_last_copy(self, check: Check) -> Check:
         """Replace the suggested recovery with its own remediation if unreachable members may have a better copy.
@@ -195,21 +212,21 @@ class WaysOut:
                 return replace(check, todo=f"{DOES[wanted.verb]}: ovnswap plan {typed}", commands=())
             if isinstance(made, Plan):
                 first = made.refusals[0]
-                is_open = first.id in OPEN and LOOKS not in first.todo
+                is_open = first.id in OPEN and find_tag(first.todo, NeedsAccess) is None
                 refused.append(replace(first, todo="", commands=()) if is_open else first)
-            elif "--copy" in made.todo and LOOKS not in made.todo:  # only people know which copy counts
+            elif has_tag(made.todo, Advice.CHOOSE_COPY):  # only people know which copy counts
                 todo = f"{DOES[wanted.verb]} (ovnswap plan {wanted.typed}): {made.todo}"
                 refused.append(replace(check, todo=todo, commands=()))
-            elif wanted.gone or LOOKS in made.todo or _NO_COPY.match(f"{made.seen}: {made.todo}"):
-                refused.append(
-                    replace(check, todo=f"{made.seen}: {made.todo.partition('; or, without')[0]}", commands=())
-                )
-            elif made.todo.startswith("add what"):
-                todo, _, typed = made.todo.partition(": ")
-                refused.append(replace(check, todo=todo, commands=(typed,)))
+            elif (needs_access := find_tag(made.todo, NeedsAccess)) is not None:
+                todo = tag(f"{made.seen}: {needs_access.recommendation}", Advice.ONLY_WITH_ACCESS)
+                refused.append(replace(check, todo=todo, commands=()))
+            elif wanted.gone or has_tag(made.todo, Advice.NO_COPY):
+                refused.append(replace(check, todo=f"{made.seen}: {made.todo}", commands=()))
+            elif (inline := find_tag(made.todo, InlineCommand)) is not None:
+                refused.append(replace(check, todo=inline.request, commands=(inline.command,)))
         best = check
         for way in (self._way(one, tried) for one in refused):
-            if way.todo and not _ONLY_START.fullmatch(way.todo):
+            if way.todo and not has_tag(way.todo, Advice.ONLY_START_NODES):
                 return way
             best = best if best.todo else way
         return self._granted(check, tried) if refused and not best.todo else best  # now with --mend

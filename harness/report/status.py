@@ -11,8 +11,12 @@ from harness.cluster.database_copy import all_copies
 from harness.cluster.forecast import Forecast
 from harness.cluster.preflight import Check
 from harness.cluster.view import DatabaseCopy
+from harness.procedures.advice_tags import (
+    Advice,
+)
 from harness.procedures.diagnosis.node_lists import is_held
-from harness.procedures.remedies import NO_WAY, WaysOut, diagnose, needs_way
+from harness.procedures.remedies import WaysOut, diagnose, needs_way
+from harness.util.tagged_text import has_tag
 
 
 @dataclass(frozen=True, slots=True)
@@ -116,7 +120,7 @@ def overview(
         if not (apart or change.goes_on):
             own = {node.address for node in view.nodes} - {*others}
             wrong = [check for check in found if needs_way(check) and check.id != "ROLLOUT"]  # the run holds that
-            wrong = [check for check in wrong if check.todo.partition(";")[0] != NO_WAY]
+            wrong = [check for check in wrong if not has_tag(check.todo, Advice.WAIT)]
             apart = sorted(wrong, key=lambda check: bool(check.hosts) and own.issuperset(check.hosts))
         if apart and not change.live:
             change = replace(change, first=apart[0].todo, commands=apart[0].commands)

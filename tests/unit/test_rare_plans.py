@@ -15,11 +15,13 @@ from harness.cluster import CENTRAL, DATABASES, Database, DatabaseCopy, NodeFile
 from harness.cluster.preflight import OK, REFUSED, Check
 from harness.errors import BadInput, NothingToDo
 from harness.procedures import careless, guarded, mutations, recover, restore, steps
+from harness.procedures.advice_tags import Advice, UnresponsivePod
 from harness.procedures.guarded import Options, readdress, retire
 from harness.procedures.plan import Plan, Target
 from harness.procedures.planning.validation import MENDED, label_of_others
 from harness.procedures.remedies import NO_WAY, WaysOut
 from harness.procedures.repair import kick_one_of_several, repair
+from harness.util.tagged_text import tag
 
 NB, SB = DATABASES
 AT = {name: f"172.18.0.{number}" for number, name in enumerate((A, B, C, D, E), 3)}
@@ -194,7 +196,7 @@ def test_a_restore_needs_its_own_database_in_order_and_tells_the_age_of_the_back
 # -- ways out ---------------------------------------------------------------------------------------------------------
 
 PUT_BACK = f"ovnswap plan recover --copy {A}. Or give it up"
-RUNS = "its pod runs: if it stays silent, restart that pod"
+RUNS = tag("its pod runs: if it stays silent, restart that pod", UnresponsivePod("its pod runs: if it stays silent,"))
 
 
 def moved():
@@ -232,6 +234,6 @@ def test_a_held_rollout_is_only_somebody_elses_if_no_run_is_on_record(begun):
 def test_a_dead_member_is_tried_with_every_option_and_advice_that_begins_with_its_start_stays_whole(monkeypatch):
     ways, check = WaysOut(healthy(3).kill(C).view(), nobody_looks), Check("ALIVE", REFUSED, "", hosts=(AT[C],))
     assert len({(one.accept_stall, one.mend) for one in ways._candidates(check, set())}) == 4
-    whole = replace(check, todo=f"start {C} again; if it is gone for good: ovnswap plan recover --gone {C}")
+    whole = replace(check, todo=tag(f"power on {C}, or recover without it", Advice.START_NODES_OR_ELSE))
     monkeypatch.setattr(ways, "_granted", lambda *_: whole)
     assert ways.told(check) == whole

@@ -25,10 +25,12 @@ from harness.addons.pasted.transcript import Source
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Fact, Node, NodeFiles, Report, Versions
 from harness.cluster.addresses import host_of, join_list
 from harness.cluster.object_names import is_namespace
+from harness.cluster.problem_tags import ProblemKind
 from harness.cluster.raft_status import has_no_cluster
 from harness.cluster.rollout_order import COST_SINCE
 from harness.errors import BadInput
 from harness.procedures.steps.command_lines import every_status
+from harness.util.tagged_text import tag
 
 
 @dataclass(frozen=True, slots=True)
@@ -170,7 +172,7 @@ def _pods(found: Gathered, namespace: str, partly: bool) -> tuple[PodRow, ...]:
             pod = replace(pod, ready_since=since, created=made)
         if log is not None and not pod.ready:
             cause = f"{pod.reason or 'not Ready'}; its log: {log.meaning}: ovnswap explain {log.id}"
-            pod = replace(pod, reason=cause)
+            pod = replace(pod, reason=tag(cause, ProblemKind.CAUSE_IN_LOG))
         told.append(replace(row, pod=pod))
     return tuple(told)
 

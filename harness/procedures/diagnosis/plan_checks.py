@@ -8,7 +8,11 @@ from collections.abc import Iterable, Iterator
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Fact, Node, Pod, health, nb_leader, placement
 from harness.cluster.addresses import host_of, split_list
 from harness.cluster.preflight import INTEGRITY_CHECK_RELEASES, OK, REFUSED, WARN, Check
+from harness.procedures.advice_tags import (
+    UnresponsivePod,
+)
 from harness.procedures.diagnosis import node_lists as lists
+from harness.util.tagged_text import tag
 
 
 def quorum(view: ClusterView, leavers: Iterable[str]) -> list[Check]:
@@ -114,7 +118,8 @@ def awaited(view: ClusterView, database: Database, host: str) -> str:
             return "wait a minute, then look again: it has only just fallen silent"
         runs = pod is not None and pod.phase == "Running" and not pod.reason
         reach = f"see that {view.name_at(host)} and the others reach each other on port {database.raft_port}"
-        return f"its pod runs: {reach}; if they do, and it stays silent, restart that pod" if runs else ""
+        preamble = f"its pod runs: {reach}; if they do, and it stays silent,"
+        return tag(f"{preamble} restart that pod", UnresponsivePod(preamble)) if runs else ""
     if leader is not None and answer.server_id[:4] not in [entry.sid4 for entry in leader[1].servers]:
         return ""  # another server has taken its place
     elections = answer.term - leader[1].term if leader is not None and not answer.has_leader else 0

@@ -10,6 +10,9 @@ from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Fact, Mem
 from harness.cluster.addresses import host_of, split_list
 from harness.cluster.preflight import Check
 from harness.cluster.raft_status import has_no_cluster
+from harness.procedures.advice_tags import (
+    request_output,
+)
 from harness.procedures.diagnosis import advice_commands as kubectl
 from harness.procedures.diagnosis import plan_checks
 from harness.procedures.diagnosis.base import Files, Seen, condition
@@ -140,7 +143,7 @@ def no_answer(view: ClusterView, files: Files) -> Iterator[Check]:
         seen = f"{CENTRAL} has no pod on any node"
     elif others and view.unknown:
         seen = f"no server of {names} on {', '.join(nodes)} answers, and nobody has asked {', '.join(map(str, others))}"
-        todo, commands = "add what this prints", tuple(every_status(database, view.namespace) for database in silent)
+        todo, commands = request_output(), tuple(every_status(database, view.namespace) for database in silent)
     else:
         reasons = ", ".join(dict.fromkeys(pod.reason for pod in pods if pod.reason))
         seen = f"no server of {names} answers, on none of {', '.join(nodes)}" + f" ({reasons})" * bool(reasons)
@@ -184,7 +187,7 @@ def leader_not_asked(view: ClusterView, files: Files) -> Iterator[Check]:
         yield Seen(
             seen,
             "only the leader knows which members have everything and whether a change is under way",
-            "add what this prints" if view.unknown else "",  # the tool itself has asked the others
+            request_output() if view.unknown else "",  # the tool itself has asked the others
             (asked,) if view.unknown else (),
             (evidence,),
             databases=(database.value,),

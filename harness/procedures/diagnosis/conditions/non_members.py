@@ -19,6 +19,9 @@ from harness.cluster.database_copy import (
 )
 from harness.cluster.preflight import Check
 from harness.cluster.raft_status import has_no_cluster
+from harness.procedures.advice_tags import (
+    Advice,
+)
 from harness.procedures.diagnosis import advice_commands as kubectl
 from harness.procedures.diagnosis import stray_servers as outsiders
 from harness.procedures.diagnosis.base import Files, Seen, condition
@@ -26,6 +29,7 @@ from harness.procedures.diagnosis.servers import configured, host_told_by, pods_
 from harness.procedures.diagnosis.stray_servers import is_cut_off, is_stuck, joiners, let_in, reason
 from harness.procedures.steps.command_lines import every_status
 from harness.util.quoting import word
+from harness.util.tagged_text import tag
 
 _OF_TWO_CLUSTERS = ("LEADER", "ALIVE", "GHOST", "PODS", "HALFWAY", "DRIFT", "label")
 """General findings that a second cluster causes."""
@@ -248,11 +252,12 @@ def starts_anew(view: ClusterView, files: Files) -> Iterator[Check]:
         if pair is None or not report.error.startswith(statements.ANEW):
             continue
         name = report.node
+        rejoin = f"let it join again: ovnswap plan repair {name}"
         yield Seen(
             f"the {report.database} server on {name} has just started anew and leads only itself; {pair[0]} leads "
             f"{report.database}",
             "it has no data, and follows the leader once it has heard from it",
-            f"wait a minute, then look again; if it stays so, let it join again: ovnswap plan repair {name}",
+            tag(f"wait a minute, then look again; if it stays so, {rejoin}", Advice.WAIT),
             (),
             (f"{report.database} status of {name}: {report.error}",),
             (host_told_by(view, report),),

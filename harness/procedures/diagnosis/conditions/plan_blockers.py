@@ -8,11 +8,17 @@ from dataclasses import replace
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Fact, health, preflight
 from harness.cluster.preflight import WARN, Check
+from harness.cluster.problem_tags import ProblemKind
+from harness.procedures.advice_tags import (
+    UnresponsivePod,
+    request_output,
+)
 from harness.procedures.diagnosis import advice_commands as kubectl
 from harness.procedures.diagnosis import plan_checks
 from harness.procedures.diagnosis.base import Condition, Files, Seen, condition
 from harness.procedures.diagnosis.servers import configured, pods_are_listed, unheard
 from harness.procedures.steps.command_lines import every_status
+from harness.util.tagged_text import find_tag, has_tag
 
 
 def refused(checks: Iterable[Check], name: str) -> list[Check]:
@@ -77,12 +83,14 @@ def silent_member(view: ClusterView, files: Files) -> Iterator[Check]:
         servers = [s for name in check.databases for s in configured(view, Database(name)) if s.host in check.hosts]
         waits = next((words for one in servers if (words := plan_checks.awaited(view, one.database, one.host))), "")
         told = replace(check, todo=waits, evidence=tuple(f"{server.database}: {unheard(server)}" for server in servers))
-        causes = [one.pod.reason for one in servers if one.pod is not None and "its log: " in one.pod.reason]
+        reasons = (one.pod.reason for one in servers if one.pod is not None)
+        causes = [reason for reason in reasons if has_tag(reason, ProblemKind.CAUSE_IN_LOG)]
         told = replace(told, why=f"its pod: {causes[0]}") if causes else told
+        is_running = find_tag(waits, UnresponsivePod) is not None
         if servers and not pods_are_listed(view):
             asked = tuple(kubectl.ask(view, server.database, server.name) for server in servers)
             told = replace(told, todo="ask it, and add what it prints", commands=asked)
-        elif view.unknown and waits.startswith("its pod runs") and any(one.report is None for one in servers):
+        elif view.unknown and is_running and any(one.report is None for one in servers):
             asked = tuple(every_status(database, view.namespace) for database in DATABASES)
-            told = replace(told, todo=f"add what these print; {waits}", commands=asked)
+            told = replace(told, todo=request_output(f"; {waits}", several=True), commands=asked)
         yield told

@@ -6,6 +6,9 @@ from collections.abc import Iterator
 
 from harness.cluster import DATABASES, ClusterView, Remark, health
 from harness.cluster.preflight import Check
+from harness.procedures.advice_tags import (
+    request_output,
+)
 from harness.procedures.diagnosis.advice_commands import namespaced
 from harness.procedures.diagnosis.base import Files, Seen, condition
 from harness.procedures.diagnosis.servers import is_untold, pods_are_listed
@@ -73,7 +76,7 @@ def partly_told(view: ClusterView, files: Files) -> Iterator[Check]:
         yield Seen(
             f"{known}nothing is known of {' and '.join(missing)}",
             "nb and sb have leaders, members and troubles of their own, and a plan is about nodes",
-            "add what this prints" if len(missing) == 1 else "add what these print",
+            request_output(several=len(missing) > 1),
             tuple(missing.values()),
             (f"there is only: {', '.join(told)}",),
         )

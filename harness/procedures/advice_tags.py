@@ -1,0 +1,65 @@
+"""Tags that classify the advice of checks and errors (see :mod:`harness.util.tagged_text`).
+
+:mod:`harness.procedures.remedies` reads them when it selects and combines advice.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from enum import Enum, auto
+
+from harness.util.tagged_text import tag
+
+
+class Advice(Enum):
+    """Kinds of advice that need no further data."""
+
+    WAIT = auto()
+    """Wait, then check the status again."""
+    START_NODES_OR_ELSE = auto()
+    """Start the nodes that are down, or use the alternative if they are permanently lost."""
+    ONLY_START_NODES = auto()
+    """Start the nodes that are down. There is no alternative."""
+    ONLY_WITH_ACCESS = auto()
+    """The advice ends with a command that needs access to the cluster, and has no alternative."""
+    CHOOSE_COPY = auto()
+    """The operator must select the authoritative copy of a database with ``--copy``."""
+    NO_COPY = auto()
+    """No readable copy of a database is left, and starting a node would not provide one."""
+
+
+@dataclass(frozen=True)
+class NeedsAccess:
+    """The advice recommends ``ovnswap apply``, because only a pod in the cluster can read the database files.
+
+    ``recommendation`` is that part of the advice, without the alternatives.
+    """
+
+    recommendation: str
+
+
+@dataclass(frozen=True)
+class UnresponsivePod:
+    """A server does not respond although its pod is running. ``preamble`` is the advice up to the proposed fix."""
+
+    preamble: str
+
+
+@dataclass(frozen=True)
+class OutputRequest:
+    """The advice asks for the output of the check's commands. ``suffix`` is the text after the request."""
+
+    suffix: str
+
+
+@dataclass(frozen=True)
+class InlineCommand:
+    """The advice of an error consists of a ``request`` for output and the ``command`` that produces it."""
+
+    request: str
+    command: str
+
+
+def request_output(suffix: str = "", *, several: bool = False) -> str:
+    """Return the advice to add the output of one command, or of ``several``, to the input."""
+    return tag(f"add what {'these print' if several else 'this prints'}{suffix}", OutputRequest(suffix))
