@@ -12,7 +12,7 @@ from itertools import combinations
 
 from harness.cluster import DATABASES, ClusterView, Database, MemberStatus, ServerEntry
 from harness.cluster.addresses import host_of
-from harness.cluster.problem_tags import NoLeader, ProblemKind, StaleMembers, Unresponsive
+from harness.cluster.problem_tags import ForeignServer, NoLeader, ProblemKind, StaleMembers, Unresponsive
 from harness.util.tagged_text import tag
 
 LAG = 16
@@ -157,7 +157,10 @@ def foreign_problems(view: ClusterView, database: Database, ignore: Iterable[str
     """Servers of another cluster that are no members of this one. For members :func:`server_problems` says so."""
     here = {entry.sid4 for entry in members(view, database)}
     return [
-        f"{database} server {status.server_id[:4]} on {node} belongs to another cluster ({status.cluster_id})"
+        tag(
+            f"{database} server {status.server_id[:4]} on {node} belongs to another cluster ({status.cluster_id})",
+            ForeignServer(status.server_id[:4]),
+        )
         for node, status in view.statuses(database)
         if is_foreign(view, database, status)
         and status.server_id[:4] not in here

@@ -21,6 +21,10 @@ class ProblemKind(Enum):
     """Automation kicked a member while another kick was still uncommitted."""
     CAUSE_IN_LOG = auto()
     """A pod is not Ready, and its reason includes a cause that was found in its log."""
+    NOT_QUERIED = auto()
+    """Servers were not queried, and are assumed to be up because other servers have heard from them."""
+    NODE_NOT_FOUND = auto()
+    """The cluster view has no node with the requested name."""
     QUORUM_LOST = auto()
     """A database lost quorum while a script ran."""
     SCRIPT_FAILED = auto()
@@ -46,6 +50,13 @@ class StaleMembers:
     """Several servers are configured on this host, so all except one are stale."""
 
     host: str
+
+
+@dataclass(frozen=True)
+class ForeignServer:
+    """The server with this four-digit ID belongs to another Raft cluster."""
+
+    sid4: str
 
 
 @dataclass(frozen=True)

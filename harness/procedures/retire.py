@@ -9,11 +9,13 @@ from dataclasses import replace
 
 from harness.cluster import ClusterView
 from harness.cluster.addresses import is_ip
+from harness.cluster.problem_tags import ProblemKind
 from harness.errors import NothingToDo
 from harness.procedures.membership import Options, plan_removal
 from harness.procedures.plan import Plan
 from harness.procedures.planning import lookup
 from harness.procedures.steps import DrainNode, ForgetNode, RemoveChassis, Step, StopMachine
+from harness.util.tagged_text import tag
 
 CONTROL_PLANE = ("node-role.kubernetes.io/control-plane", "node-role.kubernetes.io/master")
 
@@ -22,7 +24,7 @@ def plan_retirement(view: ClusterView, name: str, options: Options) -> Plan:
     """The removal of ``name``, and what is left of the rest. Raises :class:`NothingToDo` if there is no such node."""
     if not is_ip(name) and view.node(name) is None:
         todo = "if it was deleted while it was a member, name it by its address"
-        raise NothingToDo(f"there is no node {name}", todo=todo)
+        raise NothingToDo(tag(f"there is no node {name}", ProblemKind.NODE_NOT_FOUND), todo=todo)
     node = lookup.leaver(view, name)
     try:
         made = plan_removal(view, name, replace(options, forgotten=True))

@@ -400,7 +400,7 @@ def _assumed(view: ClusterView, found: Gathered) -> Iterator[str]:
         yield f"OVN_DB_IPS is {listed} everywhere, as NODE_IPS is: no text tells it"
     quiet = [f"{one.database} {one.status.nickname}" for one in view.reports if one.derived and one.status is not None]
     if quiet:
-        yield f"not asked, but others hear from them: {', '.join(quiet)}"
+        yield tag(f"not asked, but others hear from them: {', '.join(quiet)}", ProblemKind.NOT_QUERIED)
     central = [pod for pod in view.pods_of(CENTRAL) if pod.active]
     if len({pod.template for pod in central}) > 1 and Fact.NODE_IPS in view.unknown:
         yield f"a rollout of deployment/{CENTRAL} is under way, and all its pods have the same NODE_IPS"

@@ -16,6 +16,7 @@ from pathlib import Path
 from harness.addons.cmdline import detect as tools
 from harness.addons.runbooks import infer_cluster as clusters
 from harness.addons.runbooks.command_table import LOOKS, Call, Found, Unclear, Untried
+from harness.addons.runbooks.error_tags import ReadFailure
 from harness.addons.runbooks.formats import exported_plans as plan_export
 from harness.addons.runbooks.formats import markdown as markdown_page
 from harness.addons.runbooks.formats import markup, source_file
@@ -32,6 +33,7 @@ from harness.errors import BadInput
 from harness.procedures.plan import Plan
 from harness.procedures.planning import lookup
 from harness.procedures.steps import Kick, ShowStatus, Step
+from harness.util.tagged_text import tag
 
 __all__ = [
     "AIMLESS",
@@ -151,16 +153,19 @@ def read(
     typed = [*(one.text for one in commands), *(one.text for one in unclear)]
     if not any(map(tools.reaches_cluster, typed)):
         if as_it_is(name, text) and tools.reaches_cluster(re.sub(r"(?m)^\s*#.*$", "", text)):
-            raise BadInput(f"{name} is a program, and can't be read", todo=as_it_is(name, text).removeprefix("; or "))
+            seen = tag(f"{name} is a program, and can't be read", ReadFailure.OPAQUE_PROGRAM)
+            raise BadInput(seen, todo=as_it_is(name, text).removeprefix("; or "))
         if unclear and tools.reaches_cluster(text):  # the play has ended before it came to them
             raise _not_understood(name, unclear)
         what = "has no commands of kubectl or OVN" if typed else "has no commands"
         todo = "name a page or a script with commands; docs/runbooks.md has what is understood"
-        raise source_file.NotARunbook(f"{name} is no runbook: it {what}", todo=todo)
+        raise source_file.NotARunbook(
+            tag(f"{name} is no runbook: it {what}", ReadFailure.NO_CHANGING_COMMANDS), todo=todo
+        )
     if not commands:
         first = unclear[0]
         seen = f"{name}:{first.line}: none of its {len(unclear)} commands is understood, the first is {first.text[:80]}"
-        raise BadInput(seen, todo=f"expected {first.expected}{as_it_is(name)}")
+        raise BadInput(tag(seen, ReadFailure.NO_RECOGNIZED_COMMAND), todo=f"expected {first.expected}{as_it_is(name)}")
     procedures = sections(found, view.label[0], verb)
     if not procedures:
         raise _aimless(name, commands, unclear)
@@ -321,7 +326,7 @@ def _not_understood(name: str, unclear: Sequence[Unclear]) -> BadInput:
     first = unclear[0]
     more = f" (and {len(unclear) - 1} more)" if len(unclear) > 1 else ""
     seen = f"{name}:{first.line}: not understood: {first.text[:120]}{more}"
-    return BadInput(seen, todo=f"expected {first.expected}{as_it_is(name)}")
+    return BadInput(tag(seen, ReadFailure.UNRECOGNIZED_LINE), todo=f"expected {first.expected}{as_it_is(name)}")
 
 
 def as_it_is(name: str, text: str = "") -> str:
@@ -334,12 +339,14 @@ def as_it_is(name: str, text: str = "") -> str:
 def _aimless(name: str, commands: Sequence[Call], unclear: Sequence[Unclear]) -> BadInput:
     """The error for a file without a kick or a label, which does not say what it is for."""
     if not unclear and all(call.verb in (*LOOKS, "backup", "sleep") for call in commands):
-        seen = f"{name} is no runbook: it only looks, or makes copies"
+        seen = tag(f"{name} is no runbook: it only looks, or makes copies", ReadFailure.NO_CHANGING_COMMANDS)
         return source_file.NotARunbook(
             seen, why="that changes no cluster", todo=f"there is nothing to check{as_it_is(name)}"
         )
     if deleted := next((call for call in commands if call.verb == "forget"), None):
-        seen = f"{name}:{deleted.line}: a node is deleted, and no command kicks it"
+        seen = tag(
+            f"{name}:{deleted.line}: a node is deleted, and no command kicks it", ReadFailure.DELETE_WITHOUT_KICK
+        )
         why = "a member of nb and sb stays one for ever; any other node does not matter to them"
         return BadInput(seen, why=why, todo="for a member: ovnswap plan remove NODE")
     none = "the one command does not kick or label a node"
@@ -349,8 +356,9 @@ def _aimless(name: str, commands: Sequence[Call], unclear: Sequence[Unclear]) ->
     if unclear:
         lines = f"{len(unclear)} more are" if len(unclear) > 1 else "one more is"
         seen += f", and {lines} not understood, first line {unclear[0].line}: {unclear[0].text[:80]}"
+        seen = tag(seen, ReadFailure.UNRECOGNIZED_LINE)
     todo = f"docs/runbooks.md has what is understood{as_it_is(name)}"
-    return BadInput(seen, why=AIMLESS, todo=todo)
+    return BadInput(tag(seen, ReadFailure.UNKNOWN_PURPOSE), why=AIMLESS, todo=todo)
 
 
 def _book(

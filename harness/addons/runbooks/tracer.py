@@ -27,6 +27,7 @@ from harness.addons.lab.shell.filesystem import Tree
 from harness.addons.lab.shell.interpreter import Ended, Endless, LoopControl, Program, Shell, Unknown
 from harness.addons.runbooks import command_table as commands
 from harness.addons.runbooks.command_table import LOOKS, NAMES, Call, Found, Unclear
+from harness.addons.runbooks.error_tags import RunbookProblem
 from harness.addons.runbooks.formats.source_file import Heading, Typed, hidden, shown
 from harness.addons.runbooks.player import Player, hands_on
 from harness.cluster import CENTRAL, DATABASES, Database
@@ -35,6 +36,7 @@ from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.spec import ClusterSpec
 from harness.executors.sim.executor import SimulatedExecutor
 from harness.util.quoting import MACHINE
+from harness.util.tagged_text import tag
 
 MOST = 1000
 """Commands of a runbook: a long page has fifty."""
@@ -50,6 +52,10 @@ _HARMLESS = re.compile(
     r"|(?!(?:ovn(?:[ns]b_db\.\w+)?|\.+)$)[\w.-]+"
 )
 """Paths at which no server keeps its databases."""
+
+
+class _TooManyCommands(Endless):
+    """The file runs more commands than the tracer records."""
 
 
 class Text(NamedTuple):
@@ -135,7 +141,9 @@ class Listener(Player):
             return error.code
         if self._muted:
             raise error
-        self._unclear(shell, f"what the player has, not {error}")
+        expected = f"what the player has, not {error}"
+        is_interpreter_limit = isinstance(error, Endless) and not isinstance(error, _TooManyCommands)
+        self._unclear(shell, tag(expected, RunbookProblem.EXECUTION_LIMIT) if is_interpreter_limit else expected)
         if isinstance(error, Endless):
             raise Over(error)
         return 2
@@ -272,7 +280,7 @@ class Listener(Player):
                 raise LoopControl("break")
             return changes
         if len(self.heard) > MOST:
-            raise Endless(f"more than {MOST} commands")
+            raise _TooManyCommands(f"more than {MOST} commands")
         output, seen = tuple(one for _, one in self._part.output), self.page and not self._alone
         said = Unclear(line, text, found) if isinstance(found, str) else replace(found, output=output, seen=seen)
         tested = shell.tested or ("e" in shell.options and call.streams.out != self.streams.out and not shell.captured)

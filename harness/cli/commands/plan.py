@@ -15,6 +15,7 @@ from harness.cli.options.common import details_option, files_argument, output_op
 from harness.cli.options.verbs import VerbGroup, add_verbs
 from harness.cli.output import AS_YAML, check_writable, say, show, write
 from harness.cli.suggestions import completed, completed_checks
+from harness.cluster.problem_tags import ProblemKind
 from harness.errors import BadInput, ExitCode
 from harness.procedures.plan import Plan
 from harness.procedures.planning.fingerprint import Binding
@@ -26,6 +27,7 @@ from harness.report.plan_commands import typed_lines
 from harness.report.plan_text import Line, plan_lines, summary_lines
 from harness.report.wrapping import within_width
 from harness.util.quoting import word
+from harness.util.tagged_text import has_tag
 
 FORMS = ("table", "json", "sh", "md")
 
@@ -100,7 +102,7 @@ def _make(wanted: Wanted, found: ClusterSnapshot, source: ClusterSource) -> Plan
     try:
         return plan_for(wanted, found.view, (found.files or {}).get)
     except BadInput as error:
-        if "there is no node" not in error.seen:
+        if not has_tag(error.seen, ProblemKind.NODE_NOT_FOUND):
             raise
         if source.unnamed:
             raise source.no_cluster(f"no cluster is named, and in the example {error.seen}") from None

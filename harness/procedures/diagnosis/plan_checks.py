@@ -8,11 +8,12 @@ from collections.abc import Iterable, Iterator
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Fact, Node, Pod, health, nb_leader, placement
 from harness.cluster.addresses import host_of, split_list
 from harness.cluster.preflight import INTEGRITY_CHECK_RELEASES, OK, REFUSED, WARN, Check
+from harness.cluster.problem_tags import ForeignServer
 from harness.procedures.advice_tags import (
     UnresponsivePod,
 )
 from harness.procedures.diagnosis import node_lists as lists
-from harness.util.tagged_text import tag
+from harness.util.tagged_text import has_tag, tag
 
 
 def quorum(view: ClusterView, leavers: Iterable[str]) -> list[Check]:
@@ -74,7 +75,8 @@ def _silent(view: ClusterView, database: Database, ignore: frozenset[str]) -> It
     leader = view.leader(database)
     assert leader is not None, "raft() has looked"
     for problem in health.foreign_problems(view, database, ignore):
-        hosts = tuple(host_of(s.address) for _, s in view.statuses(database) if s.server_id[:4] in problem.split())
+        foreign = (s for _, s in view.statuses(database) if has_tag(problem, ForeignServer(s.server_id[:4])))
+        hosts = tuple(host_of(status.address) for status in foreign)
         yield _disorder("ALIVE", problem, hosts, database.value)
     for entry in leader[1].servers:
         host = host_of(entry.address)

@@ -6,8 +6,10 @@ import re
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Node, Workload, health
 from harness.cluster.addresses import is_ip, split_list
+from harness.cluster.problem_tags import ProblemKind
 from harness.errors import BadInput
 from harness.procedures.plan import Target
+from harness.util.tagged_text import tag
 
 _NAME = re.compile(r"[a-z0-9]([-.a-z0-9]{0,251}[a-z0-9])?")
 
@@ -27,7 +29,7 @@ def node(view: ClusterView, name: str) -> Node:
     named = view.node(name)
     if named is None:
         known = ", ".join(sorted(n.name for n in view.nodes)) or "none"
-        raise BadInput(f"there is no node {name}", todo=f"choose from: {known}")
+        raise BadInput(tag(f"there is no node {name}", ProblemKind.NODE_NOT_FOUND), todo=f"choose from: {known}")
     return named
 
 

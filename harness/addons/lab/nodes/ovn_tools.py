@@ -276,7 +276,7 @@ class Ovn:
             if verb in _READ and len(rest) == 1:
                 return self._read(call, verb, rest[0])
         except NoFile as problem:
-            return call.fail(str(problem))
+            return call.fail(str(problem), cause=problem)
         raise Unknown(f"ovsdb-tool {' '.join(words)}: not in this lab")
 
     def _create(self, call: Call, path: str, contents: str, address: str) -> int:

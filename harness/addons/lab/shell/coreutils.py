@@ -74,7 +74,7 @@ async def ls(call: Call) -> int:
             try:
                 names = files.names(path)
             except NoFile as problem:
-                code = call.fail(f"cannot access '{path}': {problem}", 2)
+                code = call.fail(f"cannot access '{path}': {problem}", 2, cause=problem)
                 continue
             if not {"a", "A"} & options.keys():
                 names = [name for name in names if not name.startswith(".")]
@@ -96,7 +96,7 @@ async def cat(call: Call) -> int:
         try:
             call.streams.out(await _input(call, [path]))
         except NoFile as problem:
-            code = call.fail(str(problem))
+            code = call.fail(str(problem), cause=problem)
     return code
 
 
@@ -128,7 +128,7 @@ async def mv(call: Call) -> int:
         try:
             getattr(call.shell.files, act)(path, target)
         except NoFile as problem:
-            code = call.fail(f"cannot {act} '{path}' to '{target}': {problem}")
+            code = call.fail(f"cannot {act} '{path}' to '{target}': {problem}", cause=problem)
     return code
 
 
@@ -139,7 +139,7 @@ async def ln(call: Call) -> int:
     try:
         call.shell.files.link(*paths)
     except NoFile as problem:
-        return call.fail(f"failed to create hard link '{paths[1]}' => '{paths[0]}': {problem}")
+        return call.fail(f"failed to create hard link '{paths[1]}' => '{paths[0]}': {problem}", cause=problem)
     return 0
 
 
@@ -278,7 +278,7 @@ async def grep(call: Call) -> int:
     try:
         lines = await _lines(call, rest)
     except NoFile as problem:
-        return call.fail(str(problem), 2)
+        return call.fail(str(problem), 2, cause=problem)
     found = [at for at, line in enumerate(lines) if (wanted.search(line) is None) == ("v" in options)]
     found = found[: 1 if "q" in options else int(options.get("m", len(found)))]
     if found and options.keys() & {"q", "m"}:
@@ -535,7 +535,7 @@ async def du(call: Call) -> int:
         try:
             content = await _input(call, [path])
         except NoFile as problem:
-            return call.fail(f"cannot access '{path}': {problem}")
+            return call.fail(f"cannot access '{path}': {problem}", cause=problem)
         call.say(f"{-(-len(content) // 4096) * 4}\t{path}\n")
     return 0
 

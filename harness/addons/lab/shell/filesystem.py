@@ -39,6 +39,10 @@ class NoFile(Exception):
     """As ``perror`` prints it: the text stands behind the file's name."""
 
 
+class NotSimulated(NoFile):
+    """The operation would succeed on a real node, but the lab cannot simulate it."""
+
+
 MISSING = "No such file or directory"
 
 
@@ -145,7 +149,7 @@ class MachineTree(Tree):
         elif database is not None:
             disk, plain = as_disk(content), without_cluster(content)
             if disk is None and plain is None:
-                raise NoFile("only a database can take a database's place in this lab")
+                raise NotSimulated("only a database can take a database's place in this lab")
             self._machine.drop(database)
             if plain is not None:
                 self._machine.converted[database] = plain
@@ -156,7 +160,7 @@ class MachineTree(Tree):
         elif header is not None:
             words = content.decode(errors="replace").split() if isinstance(content, bytes) else content
             if not isinstance(words, list | tuple) or len(words) != 2:
-                raise NoFile("a saved header has a cluster id and a server id in this lab")
+                raise NotSimulated("a saved header has a cluster id and a server id in this lab")
             self._machine.headers[header] = words[0], words[1]
 
     def remove(self, path: str) -> None:

@@ -21,7 +21,7 @@ from harness.addons.cmdline import bash_grammar as grammar
 from harness.addons.lab.shell.expansion import Unset, Words, pattern, shown
 from harness.addons.lab.shell.expressions import LONGEST
 from harness.addons.lab.shell.expressions import Unknown as Unknown  # noqa: PLC0414
-from harness.addons.lab.shell.filesystem import Files, NoFile, as_bytes
+from harness.addons.lab.shell.filesystem import Files, NoFile, NotSimulated, as_bytes
 
 Write = Callable[[bytes], None]
 LONGEST_LOOP = 10_000
@@ -101,9 +101,9 @@ class Call:
         self.say("".join(f"{line}\n" for line in lines))
         return 0
 
-    def fail(self, text: str, code: int = 1) -> int:
-        """Complain as programs do."""
-        if "in this lab" in text:
+    def fail(self, text: str, code: int = 1, *, cause: NoFile | None = None) -> int:
+        """Print an error and return ``code``. If the ``cause`` is a limitation of the lab, record that too."""
+        if isinstance(cause, NotSimulated):
             self.shell.note(f"{self.name}: {text}")
         self.streams.err(f"{self.name}: {text}\n".encode())
         return code
@@ -442,7 +442,7 @@ class Shell:
                 for path, content in written.items():
                     self.files.write(path, bytes(content))
         except NoFile as problem:
-            if "in this lab" in str(problem) or re.search(r"> *['\"]?/(proc|sys|dev|etc)/", grammar.source(one)):
+            if isinstance(problem, NotSimulated) or re.search(r"> *['\"]?/(proc|sys|dev|etc)/", grammar.source(one)):
                 self.note(f"writing {grammar.source(one).lstrip('&> ')}: not in this lab")
             where = f"line {self.frames[0].line or 1}: {grammar.source(one).lstrip('<&> ')}"
             streams.err(f"{self.name}: {where}: {problem}\n".encode())
@@ -643,7 +643,7 @@ class Shell:
         try:
             return await self.watcher.call(call, self.programs.get(base))
         except NoFile as problem:
-            return call.fail(str(problem))
+            return call.fail(str(problem), cause=problem)
         except (IndexError, ValueError):
             self.note(f"{' '.join(words)}: not in this lab")
             return call.fail("these arguments can't be used", 2)

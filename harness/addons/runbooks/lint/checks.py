@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from harness.addons.runbooks.command_table import UNPLACED
+from harness.addons.runbooks.error_tags import RunbookProblem
 from harness.addons.runbooks.lint.base import REPAIR, Found, Looked
 from harness.cluster import CENTRAL, DATABASES, Database
 from harness.cluster.addresses import host_of, split_list
@@ -12,6 +13,7 @@ from harness.cluster.forecast import Forecast
 from harness.cluster.placement import is_reserved
 from harness.procedures import steps
 from harness.procedures.planning import lookup
+from harness.util.tagged_text import tag
 
 NOTICED = 60.0
 """Seconds after which Kubernetes has noticed that a kicked pod is not Ready: 45 s of probes, and some slack."""
@@ -31,12 +33,12 @@ def one_database(looked: Looked) -> Found:
     kicked = [database for _, _, database, _ in kicks]
     if kicks and len(set(kicked)) == 1:
         missing = next(database for database in DATABASES if database not in kicked)
-        yield kicks[0][1], f"the node is kicked from {kicked[0]} and not from {missing}"
+        yield kicks[0][1], tag(f"the node is kicked from {kicked[0]} and not from {missing}", RunbookProblem.OMISSION)
 
 
 def no_kick(looked: Looked) -> Found:
     if looked.removes and not _kicks(looked):
-        yield looked.end, "no kick from either database"
+        yield looked.end, tag("no kick from either database", RunbookProblem.OMISSION)
 
 
 def wrong_server(looked: Looked) -> Found:
@@ -101,12 +103,15 @@ def label_kept(looked: Looked) -> Found:
             yield line, "ovn-central is scaled down while the leaving node has the label"
             return
     if not any(looked.of(steps.Unlabel)):
-        yield looked.end, "the leaving node keeps the label"
+        yield looked.end, tag("the leaving node keeps the label", RunbookProblem.OMISSION)
 
 
 def no_scale(looked: Looked) -> Found:
     if looked.book.exported is None and looked.book.verb != "replace" and not _scales(looked):
-        yield looked.end, f"ovn-central is not scaled {'down' if looked.removes else 'up'}"
+        yield (
+            looked.end,
+            tag(f"ovn-central is not scaled {'down' if looked.removes else 'up'}", RunbookProblem.OMISSION),
+        )
 
 
 def _paused(looked: Looked, at: int) -> bool:
@@ -153,7 +158,7 @@ def node_ips_wrong(looked: Looked) -> Found:
     wanted = [a for a in lookup.node_ips(looked.view) if a != out] + [new] * bool(new)
     changes = list(looked.node_ips())
     if not changes:
-        yield looked.end, "NODE_IPS of ovn-central is not changed"
+        yield looked.end, tag("NODE_IPS of ovn-central is not changed", RunbookProblem.OMISSION)
         return
     _, line, step = changes[-1]
     for address in sorted(set(step.addresses) - set(wanted)):
@@ -243,9 +248,9 @@ def clients_forgotten(looked: Looked) -> Found:
     for workload in lookup.clients(looked.view):
         line, addresses = told.get(workload.name, (looked.end, split_list(workload.env["OVN_DB_IPS"])))
         if workload.name not in told:
-            yield line, f"OVN_DB_IPS of {workload.ref} is not changed"
+            yield line, tag(f"OVN_DB_IPS of {workload.ref} is not changed", RunbookProblem.OMISSION)
         elif final and set(addresses) != set(final[-1]):
-            yield line, f"OVN_DB_IPS of {workload.ref} is not what NODE_IPS becomes"
+            yield line, tag(f"OVN_DB_IPS of {workload.ref} is not what NODE_IPS becomes", RunbookProblem.OMISSION)
 
 
 def add_before_health(looked: Looked) -> Found:

@@ -1,0 +1,36 @@
+"""Tags that tell why a runbook could not be read or is incomplete (see :mod:`harness.util.tagged_text`).
+
+The lint and gate commands use them to decide whether to run a file that they could not read.
+"""
+
+from __future__ import annotations
+
+from enum import Enum, auto
+
+
+class ReadFailure(Enum):
+    """The cause of a reader's error. The tag is on the error's ``seen``."""
+
+    NO_CHANGING_COMMANDS = auto()
+    """The file is text, but none of its commands changes a cluster."""
+    OPAQUE_PROGRAM = auto()
+    """The file is a program whose commands cannot be extracted."""
+    UNRECOGNIZED_LINE = auto()
+    """At least one line was not recognized."""
+    NO_RECOGNIZED_COMMAND = auto()
+    """The file has commands, but none of them was recognized."""
+    DELETE_WITHOUT_KICK = auto()
+    """The file deletes a node and never kicks it."""
+    UNKNOWN_PURPOSE = auto()
+    """No command kicks or labels a node, so the procedure cannot be identified."""
+
+
+class RunbookProblem(Enum):
+    """Problems with single lines and with runs."""
+
+    EXECUTION_LIMIT = auto()
+    """The line was not recognized because the interpreter reached its limit on loops or on the size of a value."""
+    OMISSION = auto()
+    """A lint finding reports a missing step, which a program that failed early had no chance to run."""
+    NO_EFFECT = auto()
+    """The program exited with code 0 and changed nothing."""
