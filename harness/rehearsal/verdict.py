@@ -24,6 +24,10 @@ from harness.runner.session import Observer, check_files, end_state, last_copies
 CONVERGENCE_TIMEOUT = 600.0
 """Cluster seconds without any fault after which everything must be in order."""
 
+LONGEST_STALL = 18.0
+"""The longest stall of writes, in cluster seconds, that a procedure may cause where nothing fails: one election at its
+longest, and a client's retries (ovsdb/raft.c)."""
+
 VOID_REASONS = ("nothing was changed by the fault",)
 """The reasons of a void run."""
 

@@ -13,21 +13,21 @@ from math import inf
 from pathlib import Path
 
 from harness.addons.controllers.single_run import FAULTS, Controller, Hit, Ran, Reason, places, run, suspects
-from harness.addons.gate.result import LONGEST_STALL
+from harness.addons.gate.program_result import VERDICTS, Program, overall
 from harness.addons.lab import machine_events as infrastructure
 from harness.addons.lab.kube.requests import Asked
 from harness.addons.lab.machine_events import Event
 from harness.addons.lab.practice_report import short
 from harness.addons.lab.sandbox import bubblewrap as sandbox
-from harness.cli.inputs.files import TextFiles
-from harness.cli.inputs.programs import VERDICTS, Program, overall
-from harness.cli.output import make_directory, put, say
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput, ExitCode
+from harness.rehearsal.verdict import LONGEST_STALL
 from harness.rehearsal.worker_pool import campaign, is_cancelled
 from harness.report.page.svg import clock
+from harness.util.progress import Notify, discard
 from harness.util.quoting import clean, word
 from harness.util.signals import Stop, stopping
+from harness.util.text_files import TextFiles
 
 RUNS = len(FAULTS)
 """Runs with a fault for each event, unless ``--runs`` says otherwise: each fault comes once."""
@@ -128,7 +128,7 @@ class Trial:
         return self.logs / f"{re.sub(r'[^-.A-Za-z0-9]', '_', one.typed)[-100:]}{fault}.log"
 
 
-def gated(controller: Controller, names: Sequence[str], trial: Trial) -> Program:
+def gated(controller: Controller, names: Sequence[str], trial: Trial, notify: Notify = discard) -> Program:
     """Each event without a controller, with it, and with faults where that went well. Raises :class:`BadInput` where
     there is no sandbox: then nothing is run."""
     sandbox.require()
@@ -149,7 +149,7 @@ def gated(controller: Controller, names: Sequence[str], trial: Trial) -> Program
             if alone is None or calm is None:
                 raise BadInput(f"the process of a run of {typed} was killed", todo="give --jobs less")
             found.append(Tried(typed.rpartition(":")[2], event, alone, calm, typed=typed))
-            say(f"{found[-1].name}: {_verdict(found[-1])}")
+            notify(f"{found[-1].name}: {_verdict(found[-1])}")
         hits = [[] if one.bad and trial.fault is None else trial.hits(one.calm.changes) for one in found]
         work: list[Work] = [
             (controller, one.event, spec, hit, None) for one, own in zip(found, hits, strict=True) for hit in own
@@ -161,12 +161,9 @@ def gated(controller: Controller, names: Sequence[str], trial: Trial) -> Program
             found[number] = replace(found[number], hurt=mine, untried=len(own) - len(mine))
         found = with_causes(controller, spec, found, jobs, stop, until)
         code = ExitCode.INTERRUPTED if stop.heard else overall(_code(one) for one in found)
-    for one in found:
-        for ran in one.bad:
-            make_directory(trial.logs)
-            put(trial.log(one, ran), ran.output)
+    logs = {trial.log(one, ran): ran.output for one in found for ran in one.bad}
     lines = _lines(controller, found, code, time.monotonic() - began, trial)
-    return Program(shlex.split(controller.command)[0], code, tuple(lines), _data(controller, found, code, trial))
+    return Program(shlex.split(controller.command)[0], code, tuple(lines), _data(controller, found, code, trial), logs)
 
 
 def with_causes(

@@ -19,7 +19,6 @@ from pathlib import Path
 from typing import NamedTuple
 
 from harness.addons.controllers.manifests import ControllerPod, for_a_lab, objects_at, objects_in, pod_of
-from harness.addons.gate.result import LONGEST_STALL
 from harness.addons.lab.clock import Times
 from harness.addons.lab.kube.requests import Asked
 from harness.addons.lab.machine_events import Event, leaves_majority
@@ -33,6 +32,7 @@ from harness.cluster import CENTRAL, DATABASES, Database
 from harness.cluster.faults import Fault, FaultKind, FaultPlan, TimedFault
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput, reading
+from harness.rehearsal.verdict import LONGEST_STALL
 from harness.report.page.svg import clock
 
 CALM = 60.0

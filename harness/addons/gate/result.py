@@ -7,12 +7,14 @@ from dataclasses import dataclass
 
 from harness.addons.gate.cluster_matrix import ClusterVariant
 from harness.addons.gate.subject import Subject
+from harness.addons.lab.sandbox.unsupported import Refused
 from harness.addons.runbooks.lint import CAUSES, ERROR, Finding
 from harness.cluster.preflight import INTEGRITY_CHECK_RELEASES
 from harness.cluster.recording import Recording
 from harness.rehearsal.receipt import EXTENTS, extent_of, is_interrupted
 from harness.rehearsal.single_run import RunSummary, Verdict
 from harness.rehearsal.statistics import kind_of
+from harness.rehearsal.verdict import LONGEST_STALL
 
 PASSED, FAILED, NOTHING = "passed", "failed", "nothing"
 """The verdicts. NOTHING: too little was tried; people read "inconclusive"."""
@@ -72,21 +74,6 @@ class StageResult:
     void: int
     whole: bool
     cpu: float
-
-
-@dataclass(frozen=True, slots=True)
-class Refused:
-    """A command of a program that the lab could not carry out, at ``line`` (0: nobody knows).
-
-    ``changes``: it would have changed something. ``decides``: what the program did next may rest on its answer.
-    """
-
-    what: str
-    line: int
-    changes: bool
-    decides: bool
-    file: str = ""
-    """The file that has ``line``, if that is one which the program calls."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -223,11 +210,6 @@ def ways(runs: Sequence[tuple[str, ClusterVariant, RunSummary]]) -> list[Story]:
             story.words,
         ),
     )
-
-
-LONGEST_STALL = 18.0
-"""The longest stall of writes, in cluster seconds, that a procedure may cause where nothing fails: one election at its
-longest, and a client's retries (ovsdb/raft.c)."""
 
 
 def slow(runs: Sequence[tuple[str, ClusterVariant, RunSummary]]) -> str:

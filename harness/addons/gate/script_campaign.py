@@ -11,23 +11,20 @@ from dataclasses import asdict, dataclass, replace
 from math import inf
 from pathlib import Path
 
-import click
-
-from harness.addons.gate.result import Refused
+from harness.addons.gate.program_result import VERDICTS
 from harness.addons.gate.subject import Subject
 from harness.addons.lab.kube.requests import Asked
+from harness.addons.lab.sandbox.unsupported import Refused
 from harness.addons.runbooks import reader as runbook
 from harness.addons.runbooks.execution.program import hides_nodes, home_of, named_nodes
 from harness.addons.runbooks.execution.script_run import PLAYED, Ran, run
-from harness.addons.runbooks.formats.source_file import command_of, decode, read_bytes
+from harness.addons.runbooks.formats.program_files import is_program
+from harness.addons.runbooks.formats.source_file import command_of, decode
 from harness.addons.runbooks.lint import CAUSES, LINES, RULES, WAITS, WARNING, Finding, lint
 from harness.addons.runbooks.lint.rules import FAILS, UNTRIED, of_line
 from harness.addons.runbooks.player import READS
 from harness.addons.runbooks.reader import Runbook, Written, WrittenFor
 from harness.addons.runbooks.tracer import branches
-from harness.cli.inputs.programs import ARGUMENTS, VERDICTS, is_program
-from harness.cli.inputs.runbooks import lab_for
-from harness.cli.output import say
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput, ExitCode
 from harness.procedures import steps
@@ -40,6 +37,7 @@ from harness.rehearsal.search.fault_plans import in_rounds
 from harness.rehearsal.worker_pool import campaign, is_cancelled, never
 from harness.report.json_data import dump
 from harness.report.rehearsal_text import story_lines, summary_data
+from harness.util.progress import Notify, discard
 from harness.util.quoting import clean
 from harness.util.signals import stopping
 
@@ -164,13 +162,13 @@ class Tried:
         return ExitCode.OK if self.hurt and not self.untried else ExitCode.INCONCLUSIVE
 
 
-def linted(subject: Subject, book: Runbook | None = None) -> tuple[Runbook, list[Finding]]:
+def linted(subject: Subject, book: Runbook | None = None, notify: Notify = discard) -> tuple[Runbook, list[Finding]]:
     """For lint: the procedure of a program as one run without a fault shows it, and what is wrong with it. If the rules
     have judged its ``book`` already, only what goes wrong in the run is added.
 
     Raises :class:`BadInput` for what can't be run here, or changes nothing.
     """
-    case = case_of(Path(subject.file), subject.base, None, subject.arguments)
+    case = case_of(Path(subject.file), subject.base, None, subject.arguments, notify=notify)
     way = PLAYED if book and not (book.untried and is_program(subject.file)) else ""
     script = Script(Path(subject.file), subject.arguments, subject.data)
     calm = replace(script, way=way).run(case, never)
@@ -213,7 +211,9 @@ def check_changes(path: Path, calm: Ran) -> None:
         raise BadInput(f"{path} changes nothing here: exit code {calm.code}", why=why, todo=todo)
 
 
-def case_of(path: Path, spec: ClusterSpec, seed: int | None, arguments: Sequence[str], verb: str = "") -> Case:
+def case_of(
+    path: Path, spec: ClusterSpec, seed: int | None, arguments: Sequence[str], verb: str = "", notify: Notify = discard
+) -> Case:
     """The script on the cluster that it is written for, or else on ``spec``. Names that its text hides in variables are
     learnt by running it: up to the first node that the lab lacks, and again on a lab with that node.
     ``verb``: the one procedure of a page that is typed."""
@@ -227,21 +227,8 @@ def case_of(path: Path, spec: ClusterSpec, seed: int | None, arguments: Sequence
         if home == before:
             break
     if home is not spec:
-        say(f"on a cluster as {path.name} names it: {', '.join(home.node_names())}")
+        notify(f"on a cluster as {path.name} names it: {', '.join(home.node_names())}")
     return Case(SCRIPT, home, seed=seed)
-
-
-def asked_for(context: click.Context, path: Path, spec: ClusterSpec, verb: str, node: str) -> tuple[Script, Case]:
-    """What ``rehearse --as-is`` runs, and where. With a ``node`` the file is played for that one, as by the gate."""
-    arguments, data = context.meta[ARGUMENTS], read_bytes(path)
-    if not node:
-        script = Script(path, arguments, runbook.only(data, str(path), verb) if verb else b"")
-        return script, case_of(path, spec, None, arguments, verb)
-    script = Script.of_procedure(path, data, verb)
-    spec = spec if spec.nodes or script.home is None else lab_for(context, spec, script.home, node)
-    if node not in spec.node_names():
-        raise BadInput(f"there is no node {node}", todo=f"--node NAME: {', '.join(spec.node_names())}")
-    return script, Case(replace(SCRIPT, node=node), spec)
 
 
 def places(spec: ClusterSpec, changes: int, seed: int | None) -> list[PlannedFault]:
@@ -258,7 +245,9 @@ def places(spec: ClusterSpec, changes: int, seed: int | None) -> list[PlannedFau
     return [one.hits[0] for one in in_rounds(found)]
 
 
-def rehearse(script: Script, case: Case, runs: int | None, budget: float | None, jobs: int | None) -> Tried:
+def rehearse(
+    script: Script, case: Case, runs: int | None, budget: float | None, jobs: int | None, notify: Notify = discard
+) -> Tried:
     """``runs`` with a fault, after one without; ``budget`` are seconds after which no more begin; ``jobs`` at once.
 
     Raises :class:`BadInput` for what can't be run here, and for what is no script.
@@ -268,7 +257,7 @@ def rehearse(script: Script, case: Case, runs: int | None, budget: float | None,
         calm = script.run(case, stop)
         if not stop():
             check_changes(script.path, calm)
-        say(f"calm: {words_of(calm)}")
+        notify(f"calm: {words_of(calm)}")
         known = places(case.spec, len(calm.changes), case.seed)
         chosen = [] if calm.faults else known[: runs if runs is not None or budget else RUNS]
         cases = (replace(case, hits=(hit,)) for hit in chosen)

@@ -14,7 +14,7 @@ from harness.addons.gate import corpus_stage
 from harness.addons.gate import script_campaign as as_is
 from harness.addons.gate.cluster_matrix import ClusterVariant
 from harness.addons.gate.engine import Settings, StageRuns, Tell, on_real_servers
-from harness.addons.gate.result import LONGEST_STALL, GateResult, Story
+from harness.addons.gate.result import GateResult, Story
 from harness.addons.gate.script_campaign import FAULTS, SCRIPT, Script, cause, findings, never_ends
 from harness.addons.gate.stages import SEEDS, Stage, Tried, fitting_shapes, in_order
 from harness.addons.gate.subject import KUBECTL, Subject
@@ -22,31 +22,35 @@ from harness.addons.lab.kube.requests import Asked
 from harness.addons.runbooks.execution.script_recording import build_recording
 from harness.addons.runbooks.execution.script_run import PLAYED, Ran
 from harness.addons.runbooks.player import READS
-from harness.cli.output import say
 from harness.errors import BadInput
 from harness.rehearsal.case import Case, PlannedFault, Position
 from harness.rehearsal.search.fault_plans import AllPairs
 from harness.rehearsal.single_run import RunSummary, Verdict
+from harness.rehearsal.verdict import LONGEST_STALL
 from harness.rehearsal.worker_pool import campaign
+from harness.util.progress import Notify, discard
 
 CALM = 5
 """Clusters on which a program is run without a fault: all but the first with drawn delays."""
 
 
-def of_program(subject: Subject, settings: Settings, tell: Tell = lambda stage, runs, bad: None) -> GateResult:
+def of_program(
+    subject: Subject, settings: Settings, tell: Tell = lambda stage, runs, bad: None, notify: Notify = discard
+) -> GateResult:
     """Run a program without a fault on clusters of all releases, led by the first member and by another; then with a
     fault at each of its changes.
 
     Raises :class:`BadInput` for what can't be run here, or changes nothing.
     """
     script = Script(Path(subject.file), subject.arguments, subject.data)
-    home = as_is.case_of(script.path, subject.base, None, subject.arguments, subject.verb * subject.among_others).spec
+    verb = subject.verb * subject.among_others
+    home = as_is.case_of(script.path, subject.base, None, subject.arguments, verb, notify).spec
     calm: list[Tried] = []
     for row, versions in enumerate(islice(cycle(settings.profiles), CALM)):
         shape = ClusterVariant(home.members, "run as it is", bool(row % 2), versions, base=home)
         case = Case(SCRIPT, replace(home, versions=versions), seed=row or None, moved=shape.moved)
         calm.append(Tried("calm", shape, case))
-    plays, share = _Plays(subject, script, calm[0].case, settings), 0.25 if settings.runs else 1.0
+    plays, share = _Plays(subject, script, calm[0].case, settings, notify), 0.25 if settings.runs else 1.0
     as_is.check_lab(subject, plays.first)
     found = plays.judged(
         tell,
@@ -60,7 +64,9 @@ def of_program(subject: Subject, settings: Settings, tell: Tell = lambda stage, 
     return found
 
 
-def of_procedure(subject: Subject, settings: Settings, tell: Tell = lambda stage, runs, bad: None) -> GateResult:
+def of_procedure(
+    subject: Subject, settings: Settings, tell: Tell = lambda stage, runs, bad: None, notify: Notify = discard
+) -> GateResult:
     """Play a procedure that lint has read, in all stages and on all clusters that it fits.
 
     Raises :class:`BadInput` if it changes nothing.
@@ -70,7 +76,7 @@ def of_procedure(subject: Subject, settings: Settings, tell: Tell = lambda stage
     firsts = {one.versions: one for one in reversed(shapes)}.values()  # little time is enough for each release
     shapes.sort(key=lambda one: one not in firsts)
     calm = [Tried("calm", shape, _played(subject.case(shape))) for shape in shapes]
-    plays = _Plays(subject, script, calm[0].case, settings)
+    plays = _Plays(subject, script, calm[0].case, settings, notify)
     lines = [one.line for one in subject.book(shapes[0])[0].steps]
 
     def corpus() -> Iterator[Tried]:
@@ -107,12 +113,12 @@ def _played(steps: Case) -> Case:
 class _Plays:
     """All runs of one file. The ``first`` one, of ``case``, has no fault, and tells which changes there are."""
 
-    def __init__(self, subject: Subject, script: Script, case: Case, settings: Settings) -> None:
+    def __init__(self, subject: Subject, script: Script, case: Case, settings: Settings, notify: Notify) -> None:
         self._subject, self._script, self._settings, self._began = subject, script, settings, settings.clock()
         self.first = script.run(case, settings.stopped)
         if not settings.stopped():
             as_is.check_changes(script.path, self.first)
-        say(f"calm: {as_is.words_of(self.first)}")
+        notify(f"calm: {as_is.words_of(self.first)}")
         self._ran: dict[Case, Ran] = {}
         self._fails = False
         """Whether a run without a fault has ended badly: then nothing more is tried."""

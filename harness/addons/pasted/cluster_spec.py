@@ -13,28 +13,46 @@ from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from pathlib import Path
-
-import click
-from click.core import ParameterSource
+from typing import Protocol
 
 from harness.addons.pasted.facts import Gathered, gather
 from harness.addons.pasted.listings import rows_of
 from harness.addons.pasted.reader import Text, read_cluster
-from harness.cli.inputs.cluster_source import ClusterSource
-from harness.cli.inputs.files import LARGEST, TextFiles, check_source, name_of
-from harness.cli.options.values import ClusterOptions, versions_of
-from harness.cli.output import say
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Fact, Node, Versions, health
 from harness.cluster.addresses import host_of, is_ip
 from harness.cluster.kube_ovn_releases import ovs_release
 from harness.cluster.spec import CHART_V2_VERSION_COMPATIBILITY, EXAMPLE_VERSIONS, ClusterSpec, ServerId, installed
+from harness.cluster.version_overrides import override_versions
 from harness.errors import BadInput
 from harness.executors.sim import database_files
 from harness.executors.sim.database_files import FileSummary
 from harness.procedures.diagnosis import stray_servers as outsiders
 from harness.procedures.planning.fingerprint import Binding
+from harness.util.text_files import LARGEST, TextFiles, check_source, name_of
 
 KINDS = "the file of a cluster, what kubectl ko nb status and sb status printed, or a member's database files"
+
+
+class LabOverrides(Protocol):
+    """Settings that take precedence over the files. None means that the files decide."""
+
+    @property
+    def namespace(self) -> str | None: ...
+
+    @property
+    def node_ips(self) -> str | None: ...
+
+    @property
+    def kubernetes(self) -> str | None: ...
+
+    @property
+    def kube_ovn(self) -> str | None: ...
+
+    @property
+    def ovs(self) -> str | None: ...
+
+    @property
+    def time_scale(self) -> float: ...
 
 
 @dataclass(frozen=True, slots=True)
@@ -58,7 +76,7 @@ class Cluster:
         return self.view is not None and self.view.knows(fact)
 
 
-def of(paths: Sequence[str], options: ClusterOptions) -> LabFromFiles:
+def of(paths: Sequence[str], options: LabOverrides) -> LabFromFiles:
     """The lab like the cluster of the files ``paths``.
 
     Raises :class:`BadInput` naming the file in which something is wrong, and for a cluster that no lab can be like.
@@ -118,31 +136,6 @@ def of(paths: Sequence[str], options: ClusterOptions) -> LabFromFiles:
     return LabFromFiles(installed(spec, view) if view is not None else spec, tuple(told))
 
 
-def lab_of(context: click.Context, source: ClusterSource) -> ClusterSpec:
-    """The lab that is asked for; with files, a lab like their cluster. Prints what was assumed.
-
-    Raises :class:`BadInput` as :func:`of` does, and for options that have no effect.
-    """
-    if not source.files:
-        return source.spec()
-    for name in ("members", "spares"):
-        if context.get_parameter_source(name) is ParameterSource.COMMANDLINE:
-            raise BadInput(f"--{name} has no effect with --from", why="the files say who there is", todo="leave it out")
-    found = of(source.files, source.options)
-    told = found.spec.begin
-    found = replace(found, spec=replace(found.spec, begin=tuple(dict.fromkeys((*told, *source.begin())))))
-    if found.assumptions:
-        say(f"assumed: {'; '.join(found.assumptions)}")
-    if found.spec.down:
-        say(f"note: without power from the beginning, as in the files: {', '.join(found.spec.down)}")
-    if told:
-        say(f"note: begins as in the files: {' '.join(f'--begin {fault}@{node}' for fault, node in told)}")
-    if found.spec.files and source.backend != "sim":
-        say("note: real servers make their own databases; terms and logs of the files are the simulator's")
-        return replace(found.spec, files=())
-    return found.spec
-
-
 # -- reading --------------------------------------------------------------------------------------------------------
 
 
@@ -162,7 +155,7 @@ def _agree(files: Sequence[FileSummary]) -> None:
         raise BadInput(f"no {missing} file", why="both databases are rehearsed", todo=f"add {missing.file}")
 
 
-def _cluster(texts: Sequence[Text], databases: bool, options: ClusterOptions) -> Cluster:
+def _cluster(texts: Sequence[Text], databases: bool, options: LabOverrides) -> Cluster:
     """The cluster of the texts. With ``databases``, listings of pods or nodes are enough."""
     found = gather(texts) if texts else Gathered()
     statuses = [answer.status for answer in found.answers if answer.status is not None]
@@ -210,7 +203,7 @@ def _members(
     return nb
 
 
-def _order(members: tuple[str, ...], found: Cluster, options: ClusterOptions, told: list[str]) -> tuple[str, ...]:
+def _order(members: tuple[str, ...], found: Cluster, options: LabOverrides, told: list[str]) -> tuple[str, ...]:
     """The members in the order of NODE_IPS."""
     if options.node_ips:
         listed = tuple(part.strip() for part in options.node_ips.split(","))
@@ -226,9 +219,9 @@ def _order(members: tuple[str, ...], found: Cluster, options: ClusterOptions, to
     return listed
 
 
-def _versions(found: Cluster, options: ClusterOptions, told: list[str]) -> Versions:
+def _versions(found: Cluster, options: LabOverrides, told: list[str]) -> Versions:
     """Releases from the options, else from the files, else the example's."""
-    versions = versions_of(options)
+    versions = override_versions(EXAMPLE_VERSIONS, options.kubernetes, options.kube_ovn, options.ovs)
     seen = found.view.versions if found.view is not None else Versions(kubernetes=versions.kubernetes)
     known = {"kubernetes": found.knows(Fact.KUBERNETES), "kube_ovn": bool(seen.kube_ovn), "ovs": bool(seen.ovs)}
     taken = {name: getattr(seen, name) for name, is_known in known.items() if is_known and not getattr(options, name)}

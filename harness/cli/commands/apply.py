@@ -8,13 +8,13 @@ from functools import partial
 
 import click
 
-from harness.addons.pasted import cluster_spec as twin
 from harness.cli import suggestions as same_cluster
 from harness.cli.change_output import conclude, confirm_step, print_result, reporter_of, terminal_callbacks
 from harness.cli.inputs import kubeconfig as cluster
 from harness.cli.inputs import new_cluster as labs
 from harness.cli.inputs import snapshot
 from harness.cli.inputs.cluster_source import ClusterSource
+from harness.cli.inputs.lab_spec import lab_of
 from harness.cli.options.common import files_argument, run_options, together
 from harness.cli.options.run import Run, control_options, traces_options
 from harness.cli.options.values import ClusterOptions
@@ -66,7 +66,7 @@ def _apply(context: click.Context, wanted: Wanted, plan: Plan | None = None, **_
         raise BadInput("--dry-run asks an API server, and a lab has none", todo=todo)
     if how.rehearsal is not None:
         raise BadInput(f"--require-rehearsal has no effect with --backend {source.backend}", todo="leave it out")
-    spec = lab_for(wanted, twin.lab_of(context, source))
+    spec = lab_for(wanted, lab_of(context, source))
     where = source.words()
     settings = how.settings(source.backend)
     journal_path = settings.journal_path

@@ -12,12 +12,13 @@ from pathlib import Path
 import click
 
 from harness.addons.gate import comparison as compare
-from harness.addons.gate import corpus_stage
+from harness.addons.gate import corpus_stage, program_result
 from harness.addons.gate import engine as judge
 from harness.addons.gate.cluster_matrix import IN_USE, PROFILES, USUAL
 from harness.addons.gate.engine import Settings
 from harness.addons.gate.mutation import scoring
 from harness.addons.gate.mutation.runs import MutantResult
+from harness.addons.gate.program_result import Program
 from harness.addons.gate.report.github import SUMMARY_LIMIT, about_program, annotated, summary
 from harness.addons.gate.report.junit import junit
 from harness.addons.gate.report.mutants import mutants_data, mutants_lines
@@ -29,11 +30,12 @@ from harness.addons.gate.unreadable_export import reject_unreadable_export
 from harness.addons.pasted.collect import is_cluster_file
 from harness.addons.runbooks import reader as runbook
 from harness.addons.runbooks.formats.exported_plans import is_export
+from harness.addons.runbooks.formats.program_files import is_program
 from harness.addons.runbooks.formats.source_file import NotARunbook
 from harness.cli.inputs import programs
 from harness.cli.inputs.changed_files import check_not_procedure_module, list_affected
 from harness.cli.inputs.files import TextFiles, name_of, saved_plan
-from harness.cli.inputs.programs import Program, check_alone, is_saved_plan, read_bytes, read_file, say_left_out
+from harness.cli.inputs.programs import check_alone, is_saved_plan, read_bytes, read_file, say_left_out
 from harness.cli.options.budget import at_least_option, enough, seconds_of
 from harness.cli.options.common import DIRECTORY, FILE, PATH, details_option, from_option, output_options, shared_option
 from harness.cli.options.procedure import check_not_file_reference
@@ -297,7 +299,7 @@ class _Given:
                 ran = _gate(self.program, settings)
             except BadInput as error:
                 if self.unread is not None:
-                    raise error if programs.is_program(self.program.file) else self.unread from error
+                    raise error if is_program(self.program.file) else self.unread from error
             else:
                 only_stops = {story.verdict for story in ran.stories} == {Verdict.REFUSED}  # the lab is healthy
                 if not self.subjects or not only_stops:
@@ -325,7 +327,7 @@ def _given(name: str, asked: GateOptions, home: ClusterSpec | None) -> _Given:
         with reading(name):
             rejected = reject_unreadable_export(content, name)
         return _Given([], rejected=rejected) if rejected else _Given(_subjects(name, asked, home))
-    runs, unread = programs.is_program(name), None
+    runs, unread = is_program(name), None
     subjects: list[Subject] = []
     try:
         subjects = _subjects(name, asked, home)
@@ -368,15 +370,15 @@ def _run_as_is(subjects: Sequence[str], asked: GateOptions) -> ExitCode:
     spec, arguments, budget = _where(asked, _home(asked)), asked.arguments, asked.budget()
     tried: dict[str, as_is.Tried] = {}
     for name in subjects:
-        case = as_is.case_of(Path(name), spec, None, arguments)
-        tried[name] = as_is.rehearse(as_is.Script(Path(name), arguments), case, asked.runs, budget, asked.jobs)
+        case = as_is.case_of(Path(name), spec, None, arguments, notify=say)
+        tried[name] = as_is.rehearse(as_is.Script(Path(name), arguments), case, asked.runs, budget, asked.jobs, say)
         if tried[name].stopped:
             break
     if asked.form == "json":
         write(data.dump({"scripts": [as_is.data(*one) for one in tried.items()]}), asked.path)
     else:
         write("\n".join(line for one in tried.items() for line in as_is.lines(*one)), asked.path)
-    return programs.overall(enough(one.code, one.extent, asked.at_least) for one in tried.values())
+    return program_result.overall(enough(one.code, one.extent, asked.at_least) for one in tried.values())
 
 
 def _run_controller(command: str, events: Sequence[str], asked: GateOptions) -> int:
@@ -387,6 +389,7 @@ def _run_controller(command: str, events: Sequence[str], asked: GateOptions) -> 
         raise BadInput(f"no controller can run here: {why}")
     from harness.addons.controllers import campaign as controllers
     from harness.addons.controllers.single_run import Controller
+    from harness.cli.controller_gate import run_controller_gate
 
     controller = Controller(command, Path.cwd(), asked.manifests and asked.manifests.absolute())
     budget, where = asked.budget(), _where(asked, _home(asked))
@@ -397,7 +400,7 @@ def _run_controller(command: str, events: Sequence[str], asked: GateOptions) -> 
     options = [word for name, value in given if value for word in (f"--{name.replace('_', '-')}", str(value))]
     logs = asked.report or state_directory() / f"gate-{time.strftime('%Y%m%d-%H%M%S')}-{os.getpid()}"
     trial = controllers.Trial(where, asked.runs, asked.fault, budget, asked.jobs, options, logs)
-    found = controllers.gated(controller, events, trial)
+    found = run_controller_gate(controller, events, trial)
     _keep([], [found], asked)
     write(_rendered([], [found], asked.form), asked.path)
     return found.code
@@ -420,7 +423,7 @@ def _tells_of_cluster(name: str, *, first: bool) -> bool:
     content = read_bytes(name)
     if is_cluster_file(content):
         return True
-    if first or is_saved_plan(content) or programs.is_program(name) or Path(name).suffix in (".md", ".sh"):
+    if first or is_saved_plan(content) or is_program(name) or Path(name).suffix in (".md", ".sh"):
         return False
     from harness.addons.pasted.reader import Text, gather  # most gates read no text of a cluster
 
@@ -484,7 +487,7 @@ def measured(subjects: Sequence[str], asked: GateOptions, settings: Settings) ->
         raise BadInput("--mutants has no --against and no --at-least, and text or json", todo="leave the others out")
     chosen, scores = list[Subject](), list[scoring.Score]()
     for text in subjects:  # a program is run with its mistakes, where it can be
-        if not programs.is_program(text) or is_saved_plan(read_bytes(text)):
+        if not is_program(text) or is_saved_plan(read_bytes(text)):
             chosen += _subjects(text, asked)
         elif why := programs.unavailable(text) or programs.to_fill_in(read_file(text)):
             say(f"read, not run: {text}: {why}")
@@ -519,7 +522,7 @@ def _measured(subject: Subject, settings: Settings, stopped: Callable[[], bool])
     if subject.procedure == "script":
         from harness.addons.gate.mutation import scripts as program_mutants
 
-        return program_mutants.score(subject, replace(settings, stopped=stopped), tell)
+        return program_mutants.score(subject, replace(settings, stopped=stopped), tell, say)
     return scoring.score(subject, settings, stopped, tell)
 
 
@@ -544,7 +547,8 @@ def _gate(subject: Subject, settings: Settings) -> GateResult:
         if subject.verb == "recover":  # no step builds databases anew, so it is played as a program is
             part = runbook.only(subject.data, subject.file, subject.verb)
             subject = replace(subject, procedure="script", data=part, ends=0)
-        return (plays.of_program if subject.procedure == "script" else plays.of_procedure)(subject, settings, tell)
+        run = plays.of_program if subject.procedure == "script" else plays.of_procedure
+        return run(subject, settings, tell, say)
 
 
 def _compare(found: Sequence[GateResult], old: _Given, settings: Settings) -> None:
@@ -563,7 +567,7 @@ def _rendered(found: Sequence[GateResult], ran: Sequence[Program], form: str, *,
         case "json":
             result = gate_data(found)
             if ran:
-                code = programs.overall([CODES[overall(found)], *(one.code for one in ran)])
+                code = program_result.overall([CODES[overall(found)], *(one.code for one in ran)])
                 words = {code: verdict for verdict, code in CODES.items()}
                 result |= {"verdict": words.get(code, NOTHING), "programs": [dict(one.data) for one in ran]}
             return data.dump(result)

@@ -112,9 +112,9 @@ def lab(
     if context.invoked_subcommand is not None:
         return
     with held():
-        from harness.addons.pasted import cluster_spec as twin
         from harness.cli.inputs import new_cluster as labs
         from harness.cli.inputs.cluster_source import CALM, ClusterSource
+        from harness.cli.inputs.lab_spec import lab_of
         from harness.cli.options.run import typed
         from harness.cluster.spec import TODAY
     source = ClusterSource.of(context, changes=True)
@@ -148,7 +148,7 @@ def lab(
     where = source.words()
     if game_day is not None:
         where = f"{where.removesuffix(CALM)}game day: something will go wrong"
-    spec = twin.lab_of(context, source)
+    spec = lab_of(context, source)
     with labs.opened(source, spec) as cluster:
         code, is_well = _practise(cluster, where, command, speed, game_day, report, shlex.join(again))
     context.exit(code or (ExitCode.FAILED if judged and not is_well else ExitCode.OK))

@@ -12,7 +12,7 @@ from harness import executors
 from harness.addons.gate.subject import Subject, as_book, other_member_leads
 from harness.addons.runbooks import reader as runbook
 from harness.addons.runbooks.formats import exported_plans as plan_export
-from harness.addons.runbooks.formats import source_file
+from harness.addons.runbooks.formats import program_files, source_file
 from harness.addons.runbooks.lint import ERROR, NOTE, Finding, report
 from harness.addons.runbooks.lint import lint as judge
 from harness.addons.runbooks.lint.rules import UNCLEAR, UNTRIED
@@ -100,7 +100,7 @@ def _read_or_run(
     """What the rules find in the commands that it types, and what goes wrong in a run without a fault. Where the rules
     can't follow a program, the run alone judges."""
     file, node = asked.file, asked.node
-    bound, unread, is_program = list[tuple[Runbook, ClusterView]](), None, programs.is_program(file)
+    bound, unread, is_program = list[tuple[Runbook, ClusterView]](), None, program_files.is_program(file)
     try:
         bound = _bound(context, source, content, asked)
     except BadInput as error:
@@ -115,7 +115,7 @@ def _read_or_run(
             and bool(unclear or arguments)
             and not re.search(" KiB|not end", "".join(unclear))
         )
-        if not runs and books[0].fits and programs.is_played(file) and all(one.level != ERROR for one in found):
+        if not runs and books[0].fits and program_files.is_played(file) and all(one.level != ERROR for one in found):
             runs, book, node = True, books[0], books[0].node.name
     elif " is no runbook: it has no" in said or " is no runbook: it only" in said:
         runs = is_program and programs.calls_others(file)
@@ -125,14 +125,14 @@ def _read_or_run(
         runs = AIMLESS in said and " not understood" not in said
     if runs and (source.files or source.backend == "sim") and (book or not programs.to_fill_in(content)):
         from harness.addons.gate import script_campaign as as_is
-        from harness.addons.pasted import cluster_spec as twin
+        from harness.cli.inputs.lab_spec import lab_of
 
         arguments = arguments or (node,) * bool(node and re.search(rb"\$\{?1\b", content))
         try:
-            base = twin.lab_of(context, source)
+            base = lab_of(context, source)
             if book:
                 base = _small(base, bound[0][1], f"{content.decode(errors='replace')} {node}")
-            ran, more = as_is.linted(Subject.program(file, content, base, arguments), book)
+            ran, more = as_is.linted(Subject.program(file, content, base, arguments), book, say)
             kept = [one for one in found if book and one.rule != UNTRIED]  # the run has tried these lines
             return [ran], sorted([*kept, *more], key=lambda one: one.line)
         except BadInput as error:

@@ -12,13 +12,13 @@ import click
 from click.core import ParameterSource
 
 from harness import executors, tape
-from harness.addons.pasted import cluster_spec as twin
 from harness.addons.runbooks.formats import source_file
 from harness.addons.runbooks.formats.exported_plans import is_export
 from harness.cli import rehearsal_output as rehearsing
 from harness.cli.help_text import RARELY
 from harness.cli.inputs.cluster_source import ClusterSource
 from harness.cli.inputs.files import TextFiles, check_subject, saved_plan
+from harness.cli.inputs.lab_spec import lab_of
 from harness.cli.inputs.new_cluster import lab_like
 from harness.cli.inputs.programs import ARGUMENTS, RunsPrograms
 from harness.cli.interrupts import BEGAN
@@ -212,7 +212,7 @@ def _rehearse(
     _fits(given, source.backend, "runbook" if book is not None else wanted.verb if wanted is not None else "")
     with held():
         executors.load(source.backend)
-    spec, own = lab_for(wanted, twin.lab_of(context, source)), None
+    spec, own = lab_for(wanted, lab_of(context, source)), None
     if book is not None:
         from harness.cli.inputs.runbooks import in_its_lab
 
@@ -281,9 +281,10 @@ def _run_as_is(context: click.Context, file: str, verb: str | None, node: str) -
         raise BadInput("a script is run against a simulated cluster", todo="leave out --backend")
     with held():
         from harness.addons.gate import script_campaign as as_is
+        from harness.cli.inputs.scripts import choose_script
     say(f"on: {source.words()}; the script reaches nothing else")
     budget = seconds_of(given.time_budget) if given.time_budget else None
-    script, case = as_is.asked_for(context, Path(file), twin.lab_of(context, source), verb or "", node)
+    script, case = choose_script(context, Path(file), lab_of(context, source), verb or "", node)
     hits = tuple(map(PlannedFault.parse, given.hits))
     case = replace(case, seed=source.options.seed, pace=given.pace, moved=given.another_leads, hits=hits)
     if given.is_one_run:
@@ -291,7 +292,7 @@ def _run_as_is(context: click.Context, file: str, verb: str | None, node: str) -
         words = Words(file, source.files, source.options.node_ips, node, verb or "", own, context.meta[ARGUMENTS])
         text, code = as_is.once(script, case, words, given.form)
     else:
-        tried = as_is.rehearse(script, case, given.runs, budget, given.jobs)
+        tried = as_is.rehearse(script, case, given.runs, budget, given.jobs, say)
         text = data.dump(as_is.data(file, tried)) if given.form == "json" else "\n".join(as_is.lines(file, tried))
         code = enough(tried.code, tried.extent, given.at_least)
     write(text, given.path)

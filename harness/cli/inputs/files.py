@@ -1,51 +1,14 @@
-"""Reading pasted text from files and from stdin, with one clear line for everything that can be wrong with them."""
+"""Reads the files named on the command line, and distinguishes cluster files from plans and runbooks."""
 
 from __future__ import annotations
 
-import re
-import sys
-from contextlib import nullcontext
 from pathlib import Path
 
 from harness.addons.pasted.collect import is_cluster_file
 from harness.errors import BadInput
-from harness.util.terminal_text import decoded_ascii
+from harness.util.text_files import TextFiles, check_source, name_of
 
-LARGEST = 256 * 1024 * 1024
-"""Bytes: about as much as 30,000 pods need in JSON. A larger file is most likely the wrong one."""
-
-STDIN = "-"
-
-
-class TextFiles:
-    """Reads each file once; stdin can be read for one of them only. ``option`` named it, if one did."""
-
-    def __init__(self) -> None:
-        self._stdin_for: str | None = None
-
-    def read(self, path: str, option: str) -> str:
-        """The text of ``path`` (``-``: stdin). Raises :class:`BadInput` if it can't be read, or is empty."""
-        name = name_of(path)
-        option = f"{option} " if option else ""
-        if path == STDIN:
-            what = option.strip() or "the file"
-            if self._stdin_for is not None:
-                raise BadInput(f"stdin can't be both {self._stdin_for} and {what}", todo="put one of them into a file")
-            if sys.stdin is None:
-                raise BadInput(f"{what}: stdin is closed", todo="name a file")
-            self._stdin_for = what
-        try:
-            with nullcontext(sys.stdin.buffer) if path == STDIN else Path(path).open("rb") as file:
-                data = file.read(LARGEST + 1)
-        except OSError as error:
-            raise BadInput(f"{option}{name}: {error.strerror or error}", todo="name a file that can be read") from None
-        if len(data) > LARGEST:
-            raise BadInput(
-                f"{option}{name} is larger than {LARGEST >> 20} MiB", todo="name what kubectl printed of one namespace"
-            )
-        if not data.strip():
-            raise BadInput(f"{option}{name} is empty", todo="paste what the command printed into it")
-        return decoded_ascii(data)
+__all__ = ["TextFiles", "check_source", "check_subject", "holds_cluster", "name_of", "saved_plan"]
 
 
 def saved_plan(text: str) -> str:
@@ -53,11 +16,6 @@ def saved_plan(text: str) -> str:
     from harness.procedures.plan_file import to_json  # Imported late because most commands do not read plans.
 
     return to_json(text)
-
-
-def name_of(path: str) -> str:
-    """A file's name in messages."""
-    return "stdin" if path == STDIN else path
 
 
 def holds_cluster(path: Path) -> bool:
@@ -80,9 +38,3 @@ def check_subject(content: bytes | str, name: str, command: str) -> None:
     """Raises :class:`BadInput` for a cluster's file given as a plan or runbook."""
     if is_cluster_file(content):
         raise BadInput(f"{name} tells of a cluster, not what to do there", todo=f"ovnswap {command} {name}")
-
-
-def check_source(content: str, name: str) -> None:
-    """Raises :class:`BadInput` for a saved plan given as the cluster."""
-    if re.match(r'\{\s*"apiVersion": "ovnswap/[^"]*",\s*"kind": "Plan"', content):
-        raise BadInput(f"{name} is a saved plan, and no cluster", todo=f"plans stand alone: ovnswap apply {name}")

@@ -4,42 +4,18 @@ run here, such as scripts, playbooks, Makefiles and Python."""
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Mapping
-from dataclasses import dataclass
 from pathlib import Path
 
 import click
 
 from harness.addons.runbooks import reader as runbook
 from harness.addons.runbooks.formats.markdown import rollback
-from harness.addons.runbooks.formats.source_file import LONGEST, called, command_of, read
+from harness.addons.runbooks.formats.program_files import is_played, is_program
+from harness.addons.runbooks.formats.source_file import LONGEST, called, read
 from harness.cli.help_text import SectionCommand
 from harness.cli.output import say
-from harness.errors import BadInput, ExitCode
+from harness.errors import BadInput
 from harness.util.terminal_text import decoded_ascii
-
-VERDICTS = {
-    ExitCode.OK: "passed",
-    ExitCode.INCONCLUSIVE: "inconclusive",
-    ExitCode.FAILED: "failed",
-    ExitCode.INTERRUPTED: "interrupted",
-}
-"""The verdict for each exit code of a script. Of several verdicts the later one here counts."""
-
-
-@dataclass(frozen=True, slots=True)
-class Program:
-    """What came of running a controller: for the verdict, for people, and for programs."""
-
-    name: str
-    code: ExitCode
-    lines: tuple[str, ...]
-    data: Mapping[str, object]
-
-
-def overall(codes: Iterable[ExitCode]) -> ExitCode:
-    """The exit code for several scripts."""
-    return max(codes, key=list(VERDICTS).index)
 
 
 def read_bytes(name: str, instead: str = "") -> bytes:
@@ -92,18 +68,6 @@ def check_alone(content: bytes, name: str, label: str) -> None:
     raise BadInput(seen, why="each is about a node of its own", todo=f"{verbs}, or --verb all for each by itself")
 
 
-def is_program(name: str) -> bool:
-    """Whether the file ``name`` is run, and not typed from."""
-    return bool(_command(name))
-
-
-def _command(name: str) -> list[str]:
-    if not Path(name).is_file():
-        return []
-    with Path(name).open("rb") as file:
-        return command_of(Path(name), file.read(LONGEST).decode(errors="replace"))
-
-
 def calls_others(name: str) -> bool:
     """Whether a program that can be run here calls files beside it, which may hold its commands."""
     return not unavailable(name) and bool(called(Path(name), read(Path(name)))[1])
@@ -122,11 +86,6 @@ def unavailable(name: str = "") -> str:
     from harness.addons.runbooks.execution import script_run as scripts
 
     return "" if name and is_played(name) else scripts.unavailable()
-
-
-def is_played(name: str) -> bool:
-    """Whether the file is a page or a shell script."""
-    return _command(name)[:1] in ([], ["bash"], ["sh"])
 
 
 ARGUMENTS = "harness.arguments"

@@ -2,15 +2,14 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Mapping
-from dataclasses import dataclass, fields, replace
+from dataclasses import dataclass, fields
 from pathlib import Path
 from typing import Any, Self
 
 from harness.cluster import Versions
 from harness.cluster.spec import EXAMPLE_VERSIONS, ClusterSpec
-from harness.errors import BadInput
+from harness.cluster.version_overrides import override_versions
 
 
 @dataclass(frozen=True, slots=True)
@@ -50,12 +49,4 @@ class ClusterOptions(Options):
 
 def versions_of(options: ClusterOptions, known: Versions = EXAMPLE_VERSIONS) -> Versions:
     """``known``, replaced by the releases of the command line. Raises :class:`BadInput` for invalid ones."""
-    kubernetes = options.kubernetes
-    if kubernetes is not None:
-        match = re.fullmatch(r"v?([0-9]{1,2})\.([0-9]{1,3})(?:\..*)?", kubernetes)
-        if match is None:
-            raise BadInput(f"{kubernetes!r} is no Kubernetes release", todo="--kubernetes 1.20")
-        known = replace(known, kubernetes=(int(match[1]), int(match[2])))
-    if options.kube_ovn is not None:
-        known = replace(known, kube_ovn=options.kube_ovn)
-    return replace(known, ovs=options.ovs) if options.ovs is not None else known
+    return override_versions(known, options.kubernetes, options.kube_ovn, options.ovs)

@@ -20,6 +20,7 @@ from harness.addons.runbooks.formats.source_file import command_of
 from harness.errors import BadInput
 from harness.rehearsal.case import Case
 from harness.rehearsal.worker_pool import ordered_map
+from harness.util.progress import Notify, discard
 
 NOTHING = {"bash": ":", "sh": ":", "python3": "pass"}
 """What does nothing, by the program that runs the text."""
@@ -36,11 +37,11 @@ def mutants(data: bytes, lines: list[int], nothing: str) -> Iterator[tuple[str, 
             yield f"{kind} line {at}", "".join([*whole[: at - 1], *changed, *whole[at + 1 :]]).encode()
 
 
-def score(subject: Subject, settings: Settings, tell: Tell) -> Score:
+def score(subject: Subject, settings: Settings, tell: Tell, notify: Notify = discard) -> Score:
     """Mutants of the lines that change something, as far as there is time. Raises :class:`BadInput` for a program that
     can't be run, or goes wrong without a mistake."""
     over, path = partial(settings.over, settings.clock()), Path(subject.file)
-    case = as_is.case_of(path, subject.base, None, subject.arguments)
+    case = as_is.case_of(path, subject.base, None, subject.arguments, notify=notify)
     healthy = run(path, case.spec, arguments=subject.arguments)
     if healthy.faults or not healthy.changes:
         raise BadInput(f"{path} has no run in order", why=healthy.faults[0] if healthy.faults else "it changes nothing")

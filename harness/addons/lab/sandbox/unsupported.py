@@ -5,12 +5,12 @@ from __future__ import annotations
 import re
 import shlex
 from collections.abc import Iterable, Sequence
+from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from fake_kube.resources import Resource
 from harness.addons.cmdline import bash_grammar as grammar
 from harness.addons.cmdline import kubectl_options as kubectl
-from harness.addons.gate.result import Refused
 from harness.addons.lab.kube.requests import Asked
 from harness.addons.lab.sandbox.bubblewrap import RUN_ANOTHER
 
@@ -41,6 +41,21 @@ _OTHER_VERBS = (
 """Verbs of kubectl that a lab carries out, or refuses by itself."""
 _IDLE_POD = re.compile(r"(?!.*(?:nsenter|chroot))(?:(?!.* -- ).*|.* -- (?:(?:ba)?sh -c )?(?:sleep|tail|ping) [^;&|]*)")
 """A pod of ``run`` or ``debug`` that changes nothing by itself: in a lab its command is not run."""
+
+
+@dataclass(frozen=True, slots=True)
+class Refused:
+    """A command of a program that the lab does not support. ``line`` is 0 if it is unknown.
+
+    ``changes`` is true if it would have changed the cluster, and ``decides`` if the program may depend on its result.
+    """
+
+    what: str
+    line: int
+    changes: bool
+    decides: bool
+    file: str = ""
+    """The file that has ``line``, if that is one which the program calls."""
 
 
 def beyond(words: Sequence[str], known: Iterable[Resource]) -> str:

@@ -16,7 +16,6 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from harness import executors
-from harness.addons.gate.result import LONGEST_STALL, Refused
 from harness.addons.lab.change_log import Changes
 from harness.addons.lab.clock import Over, PlayedTimes, Times
 from harness.addons.lab.kube.requests import Asked
@@ -24,6 +23,7 @@ from harness.addons.lab.nodes.containers import Called
 from harness.addons.lab.practice import Judged, Practice, is_disorder, prepare
 from harness.addons.lab.sandbox import bubblewrap as sandbox
 from harness.addons.lab.sandbox.clock import DrivenTimes
+from harness.addons.lab.sandbox.unsupported import Refused
 from harness.addons.lab.sandbox.unsupported import judged as judged_refusal
 from harness.addons.lab.shell.interpreter import Endless, TooLong, Unknown
 from harness.addons.lab.state_dirs import KUBECONFIG
@@ -47,7 +47,7 @@ from harness.rehearsal.case import Case, PlannedFault, Position
 from harness.rehearsal.faults.catalogue import named, other_end
 from harness.rehearsal.lab_setup import go_wrong, move
 from harness.rehearsal.single_run import RunSummary
-from harness.rehearsal.verdict import Verdict
+from harness.rehearsal.verdict import LONGEST_STALL, Verdict
 from harness.tape import Tape
 from harness.util import extras
 from harness.util.bounded_read import read_tail

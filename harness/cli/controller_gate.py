@@ -1,0 +1,20 @@
+"""Runs the gate on a controller, prints its progress and saves the logs of failed runs."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from harness.addons.controllers import campaign
+from harness.addons.controllers.single_run import Controller
+from harness.addons.gate.program_result import Program
+from harness.cli.output import make_directory, put, say
+
+
+def run_controller_gate(controller: Controller, names: Sequence[str], trial: campaign.Trial) -> Program:
+    """Test ``controller`` with the events ``names``. Create the log directory only if a run failed."""
+    result = campaign.gated(controller, names, trial, say)
+    if result.logs:
+        make_directory(trial.logs)
+    for path, output in result.logs.items():
+        put(path, output)
+    return result

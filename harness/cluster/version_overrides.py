@@ -1,0 +1,21 @@
+"""Applies the releases that the user specified."""
+
+from __future__ import annotations
+
+import re
+from dataclasses import replace
+
+from harness.cluster import Versions
+from harness.errors import BadInput
+
+
+def override_versions(known: Versions, kubernetes: str | None, kube_ovn: str | None, ovs: str | None) -> Versions:
+    """Return ``known`` with each release that is not None. Raise :class:`BadInput` if one is invalid."""
+    if kubernetes is not None:
+        match = re.fullmatch(r"v?([0-9]{1,2})\.([0-9]{1,3})(?:\..*)?", kubernetes)
+        if match is None:
+            raise BadInput(f"{kubernetes!r} is no Kubernetes release", todo="--kubernetes 1.20")
+        known = replace(known, kubernetes=(int(match[1]), int(match[2])))
+    if kube_ovn is not None:
+        known = replace(known, kube_ovn=kube_ovn)
+    return replace(known, ovs=ovs) if ovs is not None else known

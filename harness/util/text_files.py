@@ -1,0 +1,58 @@
+"""Reads text from a file or from stdin, with a size limit and one clear error for each kind of failure."""
+
+from __future__ import annotations
+
+import re
+import sys
+from contextlib import nullcontext
+from pathlib import Path
+
+from harness.errors import BadInput
+from harness.util.terminal_text import decoded_ascii
+
+LARGEST = 256 * 1024 * 1024
+"""Bytes: about as much as 30,000 pods need in JSON. A larger file is most likely the wrong one."""
+
+STDIN = "-"
+
+
+class TextFiles:
+    """Reads each file once; stdin can be read for one of them only. ``option`` named it, if one did."""
+
+    def __init__(self) -> None:
+        self._stdin_for: str | None = None
+
+    def read(self, path: str, option: str) -> str:
+        """The text of ``path`` (``-``: stdin). Raises :class:`BadInput` if it can't be read, or is empty."""
+        name = name_of(path)
+        option = f"{option} " if option else ""
+        if path == STDIN:
+            what = option.strip() or "the file"
+            if self._stdin_for is not None:
+                raise BadInput(f"stdin can't be both {self._stdin_for} and {what}", todo="put one of them into a file")
+            if sys.stdin is None:
+                raise BadInput(f"{what}: stdin is closed", todo="name a file")
+            self._stdin_for = what
+        try:
+            with nullcontext(sys.stdin.buffer) if path == STDIN else Path(path).open("rb") as file:
+                data = file.read(LARGEST + 1)
+        except OSError as error:
+            raise BadInput(f"{option}{name}: {error.strerror or error}", todo="name a file that can be read") from None
+        if len(data) > LARGEST:
+            raise BadInput(
+                f"{option}{name} is larger than {LARGEST >> 20} MiB", todo="name what kubectl printed of one namespace"
+            )
+        if not data.strip():
+            raise BadInput(f"{option}{name} is empty", todo="paste what the command printed into it")
+        return decoded_ascii(data)
+
+
+def name_of(path: str) -> str:
+    """A file's name in messages."""
+    return "stdin" if path == STDIN else path
+
+
+def check_source(content: str, name: str) -> None:
+    """Raises :class:`BadInput` for a saved plan given as the cluster."""
+    if re.match(r'\{\s*"apiVersion": "ovnswap/[^"]*",\s*"kind": "Plan"', content):
+        raise BadInput(f"{name} is a saved plan, and no cluster", todo=f"plans stand alone: ovnswap apply {name}")
