@@ -9,7 +9,16 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from html import escape
 
-from harness.addons.gate.report.text import TOLD, figures_line, headline, not_run, real_lines, replay_line, spoken
+from harness.addons.gate.report.text import (
+    TOLD,
+    figures_line,
+    format_metrics,
+    headline,
+    not_run,
+    real_lines,
+    replay_line,
+    spoken,
+)
 from harness.addons.gate.result import GateResult
 from harness.addons.runbooks.lint import ERROR, WARNING, Finding
 from harness.cluster.event_tags import Outage
@@ -84,7 +93,7 @@ def summary(all_found: Sequence[GateResult], room: int = SUMMARY_LIMIT, programs
     lines += ["|---|---|---|---|---|---|---|"]
     for found in all_found:
         cells = [_cell(found.subject.label), f"**{spoken(found.verdict)}**", str(found.runs)]
-        cells += figures_line(found.figures).removeprefix("survives ").split(", ")
+        cells += format_metrics(found.figures)
         lines += [f"| {' | '.join(cells)} |"]
     lines += [line for found in all_found for line in ("", *_section(found))]
     text = "\n".join([*lines, *(_fenced(programs) if programs else ())]) + "\n"

@@ -130,13 +130,18 @@ def brief(found: GateResult) -> str:
 
 
 def figures_line(figures: Figures) -> str:
-    parts = [
-        f"survives {figures.survived:.1f} % of the runs",
+    """Return the metrics as one sentence."""
+    return f"survives {', '.join(format_metrics(figures))}"
+
+
+def format_metrics(figures: Figures) -> list[str]:
+    """Return the survival rate, the longest stall, the time without fault tolerance and the time without quorum."""
+    return [
+        f"{figures.survived:.1f} % of the runs",
         f"longest stall {worst(figures.stall):.0f} s",
         f"tolerates nothing for {worst(figures.at_zero):.0f} s",
         f"no majority for {worst(figures.without):.0f} s",
     ]
-    return ", ".join(parts)
 
 
 def worst(by_shape: Any) -> float:
