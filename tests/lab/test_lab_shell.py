@@ -286,3 +286,11 @@ def test_a_node_can_be_taken_out_of_kubernetes(inside: Inside) -> None:
     assert inside.run(*removal(last)) == (0, "", "")
     assert last not in inside.sh("ovn-sbctl --no-leader-only show").out
     assert inside.run("systemctl", "start", "kubelet", node=last).code == 0
+
+
+@pytest.mark.parametrize("overwrite", ["cp /tmp/text", "cat /tmp/text >"])
+def test_overwriting_database_with_text_is_recorded_as_unsupported(inside: Inside, overwrite: str) -> None:
+    assert inside.run("sh", "-c", "cp /tmp/missing /tmp/text").code == 1
+    assert not inside.containers.unknown, "a missing file is an ordinary error"
+    assert inside.run("sh", "-c", f"echo text >/tmp/text; {overwrite} /etc/ovn/ovnnb_db.db").code == 1
+    assert len(inside.containers.unknown) == 1

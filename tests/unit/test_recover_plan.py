@@ -19,12 +19,14 @@ from harness.cluster.database_copy import read_log
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput, NothingToDo, Refused
+from harness.procedures.advice_tags import Advice, InlineCommand
 from harness.procedures.recover import recover
 from harness.procedures.request import Wanted, make
 from harness.procedures.steps import Backup, FoundCluster, SetOldAside
 from harness.rehearsal.faults.initial import begin
 from harness.runner.runner import run
 from harness.tape import Tape
+from harness.util.tagged_text import find_tag, has_tag
 
 A, B, C = "kube-ovn-control-plane", "kube-ovn-control-plane2", "kube-ovn-control-plane3"
 LOST = ("--begin", f"node-loss@{B}", "--begin", f"node-loss@{C}")
@@ -195,6 +197,7 @@ def test_a_copy_that_an_earlier_recovery_has_left_is_named():
     with pytest.raises(BadInput, match=r"\bnb\b.*\bsb\b") as asked:
         recover(view, (), "", lambda node: NodeFiles(node, ()))
     assert "plan restore" in asked.value.todo
+    assert has_tag(asked.value.todo, Advice.NO_COPY)
     with pytest.raises(BadInput) as asked:
         recover(replace(view, pods=()), (), "", lambda _node: None)
     assert mentions(asked.value.seen, A, B, C)
@@ -240,6 +243,9 @@ def test_a_status_that_no_text_has_is_asked_for():
     assert mentions(asked.value.seen, "sb", A)
     command = f"kubectl exec -n kube-system {view.pods_of('ovn-central')[0].name} -c ovn-central -- ovn-appctl"
     assert f"until {command} -t /var/run/ovn/ovnsb_db.ctl cluster/status OVN_Southbound" in asked.value.todo
+    inline = find_tag(asked.value.todo, InlineCommand)
+    assert inline is not None
+    assert inline.command.startswith(f"until {command}")
 
 
 def test_a_last_copy_of_an_earlier_recovery_protects_nobody():
@@ -286,6 +292,7 @@ def test_of_two_clusters_without_a_leader_none_is_chosen_by_its_size():
         recover(view, (C,), "", look)
     assert f"{A}: 26b3, 3 members, entry 9; {B}: bd9c, 2 members, entry 9" in asked.value.why
     assert f"--copy {B} for cluster" in asked.value.todo
+    assert has_tag(asked.value.todo, Advice.CHOOSE_COPY)
 
 
 def test_a_mistyped_name_is_not_taken_for_a_lost_node():
