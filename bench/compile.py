@@ -35,7 +35,6 @@ none: those of :mod:`harness.runner.executor_wrapper` are left to Python."""
 PLAIN = (
     "**/__init__.py",
     "fake_raft/file*.py",  # a subclass of str
-    "fake_kube/hostpath.py",  # generic dataclasses with slots
 )
 """Modules that mypyc can't compile."""
 FEW_SEGMENTS = "-Wl,-z,noseparate-code -Wl,-z,norelro"

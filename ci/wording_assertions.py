@@ -22,7 +22,7 @@ from typing import NamedTuple
 ROOT = Path(__file__).resolve().parents[1]
 MESSAGE_FILES = (".md", ".txt", ".j2", ".sh", ".js")
 #: These packages imitate the output of kubectl, OVS and the shell.
-IMITATIONS = ("console", "shell")
+IMITATIONS = ("addons/cmdline/", "addons/lab/kube", "addons/lab/nodes/", "addons/lab/shell/")
 #: Scripts match these phrases, so they never change.
 STABLE_PHRASES = re.compile(r"(?:NOT )?safe to work|[ns]b has no leader")
 COMMAND = re.compile(r"\b(?:ovnswap|kubectl|ovs-appctl|ovn-appctl|ovsdb-tool|ovsdb-client|pip)(?: [\w=./-]+){1,2}")
@@ -56,15 +56,15 @@ def message_phrases(package: Path) -> set[Phrase]:
     """Return the phrases in the messages of ``package``. Docstrings count only if they can be help text."""
     found: set[Phrase] = set()
     for path in package.rglob("*"):
-        top = path.relative_to(package).parts[0]
-        if top in IMITATIONS or path.name == "README.md":
+        relative = path.relative_to(package).as_posix()
+        if relative.startswith(IMITATIONS) or path.name == "README.md":
             continue
         if path.suffix in MESSAGE_FILES:
             found |= phrases(path.read_text(encoding="utf-8"))
         elif path.suffix == ".py":
             tree = ast.parse(path.read_bytes())
             docstrings = {node.value for node in ast.walk(tree) if isinstance(node, ast.Expr)}
-            if top in ("commands", "cli.py"):
+            if relative.startswith("cli/"):
                 docstrings -= {
                     node.body[0].value
                     for node in ast.walk(tree)

@@ -23,7 +23,7 @@ PACKAGES = ("harness", *FAKES, "scenarios")
 NEVER_IMPORT_EXECUTORS = ("scenarios", "harness.procedures", "harness.procedures.steps", "harness.invariants")
 MAY_PRINT = ("harness.cli.app", "harness.cli.output", "harness.pytest_plugin")
 MAY_PRINT += ("harness.procedures.python_procedure",)  # Redirects the output of user code to stderr.
-MAY_USE_RANDOM = ("harness.tape", "harness.addons.lab.inside")  # what is inside seeds it for programs of others
+MAY_USE_RANDOM = ("harness.tape", "harness.addons.lab.sandbox.inside")  # what is inside seeds it for programs of others
 IMPURE_MODULES = (
     *("asyncio", "logging", "multiprocessing", "os", "random", "secrets", "select", "selectors", "signal", "socket"),
     *("subprocess", "tempfile", "threading", "time"),
