@@ -18,7 +18,7 @@ LEAVER = "kube-ovn-control-plane3"
 
 def ovnswap(*words: str) -> subprocess.CompletedProcess[str]:
     return subprocess.run(
-        [sys.executable, "-m", "harness.cli.app", *words],
+        [sys.executable, "-m", "harness.cli", *words],
         cwd=ROOT,
         env={**os.environ, "PYTHONPATH": str(ROOT)},
         capture_output=True,

@@ -71,7 +71,7 @@ def process(*arguments: str, state: Path, **options: object) -> subprocess.Popen
     """Run it in a process of its own; its journals go below ``state``."""
     env = {**os.environ, "PYTHONPATH": str(ROOT), "XDG_STATE_HOME": str(state), **options.pop("env", {})}  # type: ignore[dict-item]
     pipes = {"stdin": subprocess.DEVNULL, "stdout": subprocess.PIPE, "stderr": subprocess.PIPE, **options}
-    command = [*HEEDS_SIGNALS, sys.executable, "-m", "harness.cli.app", *arguments]
+    command = [*HEEDS_SIGNALS, sys.executable, "-m", "harness.cli", *arguments]
     return subprocess.Popen(command, text=True, env=env, cwd=ROOT, **pipes)  # type: ignore[call-overload]
 
 

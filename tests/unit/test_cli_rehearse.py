@@ -53,7 +53,7 @@ def test_what_ends_badly_is_told_with_the_line_that_runs_it_again(badly: str) ->
     assert "S15: " in badly
     story, line = stories(badly)[0]
     replayed = subprocess.run(
-        [sys.executable, "-m", "harness.cli.app", *shlex.split(line)[1:]],
+        [sys.executable, "-m", "harness.cli", *shlex.split(line)[1:]],
         cwd=ROOT,
         env={**os.environ, "PYTHONHASHSEED": "9"},
         capture_output=True,

@@ -27,7 +27,7 @@ LINES = [step["run"] for step in STEPS if "run" in step]
 
 FEW = """#!/bin/sh
 [ "$1" != gate ] || set -- "$@" --runs 2 --jobs 1 --replays 0 --members 3
-{python} -m harness.cli.app "$@"
+{python} -m harness.cli "$@"
 """
 """Fewer runs than the workflow asks for."""
 
