@@ -16,6 +16,7 @@ from harness.addons.gate.subject import Subject
 from harness.addons.lab.kube.requests import Asked
 from harness.addons.lab.sandbox.unsupported import Refused
 from harness.addons.runbooks import reader as runbook
+from harness.addons.runbooks.error_tags import RunbookProblem
 from harness.addons.runbooks.execution.program import hides_nodes, home_of, named_nodes
 from harness.addons.runbooks.execution.script_run import PLAYED, Ran, run
 from harness.addons.runbooks.formats.program_files import is_program
@@ -40,6 +41,7 @@ from harness.report.rehearsal_text import story_lines, summary_data
 from harness.util.progress import Notify, discard
 from harness.util.quoting import clean
 from harness.util.signals import stopping
+from harness.util.tagged_text import has_tag, tag
 
 FAULTS = tuple(
     name
@@ -208,7 +210,8 @@ def check_changes(path: Path, calm: Ran) -> None:
     if not calm.changes and (calm.code or not calm.faults):
         why = " ".join(calm.output.split())[-200:] or "it printed nothing"
         todo = "name its arguments, if it has any, behind --"
-        raise BadInput(f"{path} changes nothing here: exit code {calm.code}", why=why, todo=todo)
+        seen = f"{path} changes nothing here: exit code {calm.code}"
+        raise BadInput(tag(seen, RunbookProblem.NO_EFFECT) if calm.code == 0 else seen, why=why, todo=todo)
 
 
 def case_of(
@@ -403,8 +406,9 @@ def _mistakes(book: Runbook | None, ran: Ran) -> list[Finding]:
     if book is None:
         return []
     found = [one for one in lint(book, ran.first) if one.rule in (*UNSEEN, *CAUSES)]
-    later = r"is not|not from|no kick|keeps"
-    return [one for one in found if ran.code == 0 or one.line < book.steps[-1].line or not re.search(later, one.seen)]
+    if ran.code == 0:
+        return found
+    return [one for one in found if one.line < book.steps[-1].line or not has_tag(one.seen, RunbookProblem.OMISSION)]
 
 
 def _at(finding: Finding, asked: Asked) -> Finding:

@@ -21,6 +21,7 @@ from harness.addons.pasted.reader import Text, read_cluster
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Fact, Node, Versions, health
 from harness.cluster.addresses import host_of, is_ip
 from harness.cluster.kube_ovn_releases import ovs_release
+from harness.cluster.problem_tags import ProblemKind
 from harness.cluster.spec import CHART_V2_VERSION_COMPATIBILITY, EXAMPLE_VERSIONS, ClusterSpec, ServerId, installed
 from harness.cluster.version_overrides import override_versions
 from harness.errors import BadInput
@@ -28,6 +29,7 @@ from harness.executors.sim import database_files
 from harness.executors.sim.database_files import FileSummary
 from harness.procedures.diagnosis import stray_servers as outsiders
 from harness.procedures.planning.fingerprint import Binding
+from harness.util.tagged_text import has_tag
 from harness.util.text_files import LARGEST, TextFiles, check_source, name_of
 
 KINDS = "the file of a cluster, what kubectl ko nb status and sb status printed, or a member's database files"
@@ -170,7 +172,7 @@ def _cluster(texts: Sequence[Text], databases: bool, options: LabOverrides) -> C
         lines = (f"ovn-central-{n} 1/1 Running 0 1d {host} {_made_up(host)}" for n, host in enumerate(hosts))
         texts = [*texts, Text("the statuses", "\n".join(lines))]
     known = read_cluster(texts, namespace=options.namespace)
-    told = tuple(words for words in known.assumptions if words.startswith("not asked"))
+    told = tuple(words for words in known.assumptions if has_tag(words, ProblemKind.NOT_QUERIED))
     return Cluster(known.view, tuple((node.name, node.address) for node in known.view.nodes), told)
 
 

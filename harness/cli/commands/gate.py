@@ -29,6 +29,7 @@ from harness.addons.gate.subject import VERBS, Subject, by_name, of_file, of_fun
 from harness.addons.gate.unreadable_export import reject_unreadable_export
 from harness.addons.pasted.collect import is_cluster_file
 from harness.addons.runbooks import reader as runbook
+from harness.addons.runbooks.error_tags import ReadFailure
 from harness.addons.runbooks.formats.exported_plans import is_export
 from harness.addons.runbooks.formats.program_files import is_program
 from harness.addons.runbooks.formats.source_file import NotARunbook
@@ -51,6 +52,7 @@ from harness.rehearsal.verdict import Verdict
 from harness.report import json_data as data
 from harness.report.page import render
 from harness.util.signals import stopping
+from harness.util.tagged_text import has_tag
 
 BUDGET, FOR_MUTANTS = "60s", "90s"
 CODES = {PASSED: ExitCode.OK, FAILED: ExitCode.FAILED, NOTHING: ExitCode.INCONCLUSIVE}
@@ -333,7 +335,7 @@ def _given(name: str, asked: GateOptions, home: ClusterSpec | None) -> _Given:
         subjects = _subjects(name, asked, home)
     except BadInput as error:
         none = isinstance(error, NotARunbook) and not (runs and programs.calls_others(name))
-        is_typed = " not understood" in str(error) or runbook.AIMLESS in str(error)
+        is_typed = has_tag(error.seen, ReadFailure.UNRECOGNIZED_LINE, ReadFailure.UNKNOWN_PURPOSE)
         if none or not (runs or is_typed):
             raise
         unread = error

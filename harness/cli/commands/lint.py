@@ -11,12 +11,13 @@ import click
 from harness import executors
 from harness.addons.gate.subject import Subject, as_book, other_member_leads
 from harness.addons.runbooks import reader as runbook
+from harness.addons.runbooks.error_tags import ReadFailure, RunbookProblem
 from harness.addons.runbooks.formats import exported_plans as plan_export
 from harness.addons.runbooks.formats import program_files, source_file
 from harness.addons.runbooks.lint import ERROR, NOTE, Finding, report
 from harness.addons.runbooks.lint import lint as judge
-from harness.addons.runbooks.lint.rules import UNCLEAR, UNTRIED
-from harness.addons.runbooks.reader import AIMLESS, Runbook
+from harness.addons.runbooks.lint.rules import UNTRIED
+from harness.addons.runbooks.reader import Runbook
 from harness.cli.inputs import programs
 from harness.cli.inputs.cluster_source import ClusterSource
 from harness.cli.inputs.files import check_subject
@@ -30,6 +31,7 @@ from harness.cluster import ClusterView
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput, ExitCode, reading
 from harness.report import json_data as data
+from harness.util.tagged_text import has_tag
 
 
 def _read(content: bytes, name: str, view: ClusterView, node: str, verb: str, *, lab: bool) -> tuple[Runbook, ...]:
@@ -106,23 +108,24 @@ def _read_or_run(
     except BadInput as error:
         unread = error
     books, found = [book for book, _ in bound], [finding for book, view in bound for finding in judge(book, view)]
-    arguments, said, book = context.meta[programs.ARGUMENTS], str(unread), None
+    arguments, book = context.meta[programs.ARGUMENTS], None
     if unread is None:
-        unclear = [one.fix for one in found if one.rule == UNCLEAR]
+        unclear = [line.expected for one in books for line in one.unclear if not line.fails]
         runs = (
             is_program
             and not plan_export.is_export(content)
             and bool(unclear or arguments)
-            and not re.search(" KiB|not end", "".join(unclear))
+            and not any(has_tag(expected, RunbookProblem.EXECUTION_LIMIT) for expected in unclear)
         )
         if not runs and books[0].fits and program_files.is_played(file) and all(one.level != ERROR for one in found):
             runs, book, node = True, books[0], books[0].node.name
-    elif " is no runbook: it has no" in said or " is no runbook: it only" in said:
+    elif has_tag(unread.seen, ReadFailure.NO_CHANGING_COMMANDS):
         runs = is_program and programs.calls_others(file)
     elif is_program:
-        runs = bool(re.search(rf"understood|is a program|no command kicks|{AIMLESS}", said) or arguments)
+        runs = has_tag(unread.seen, *ReadFailure) or bool(arguments)
     else:
-        runs = AIMLESS in said and " not understood" not in said
+        is_recognized = not has_tag(unread.seen, ReadFailure.UNRECOGNIZED_LINE)
+        runs = is_recognized and has_tag(unread.seen, ReadFailure.UNKNOWN_PURPOSE)
     if runs and (source.files or source.backend == "sim") and (book or not programs.to_fill_in(content)):
         from harness.addons.gate import script_campaign as as_is
         from harness.cli.inputs.lab_spec import lab_of
@@ -136,7 +139,7 @@ def _read_or_run(
             kept = [one for one in found if book and one.rule != UNTRIED]  # the run has tried these lines
             return [ran], sorted([*kept, *more], key=lambda one: one.line)
         except BadInput as error:
-            if " is no runbook: " not in said or "changes nothing here: exit code 0" not in str(error):
+            if not (isinstance(unread, source_file.NotARunbook) and has_tag(error.seen, RunbookProblem.NO_EFFECT)):
                 say(f"read, not run: {error}")
     if unread is not None:
         raise unread
