@@ -26,7 +26,7 @@ import harness.pytest_plugin
 from harness.cluster.spec import ClusterSpec
 
 pytest_plugins = ("ci.tiers", "ci.sampling")
-gc.set_threshold(100_000)  # with Python's 700, garbage collection takes a third of the time to collect the tests
+gc.set_threshold(100_000)  # With Python's default of 700, garbage collection takes a third of the test collection time.
 
 EVERYTHING = os.environ.get("OVN_SAMPLE") == "all"
 """Whether all tests run, without samples, as in ``make nightly``."""
@@ -35,7 +35,7 @@ SHARED = settings(
     deadline=None,
     derandomize=False,  # Hypothesis defaults to True if the variable CI is set.
     print_blob=True,
-    # A test's cluster factory is function-scoped; each example makes and closes its own cluster.
+    # The cluster factory fixture is function-scoped, but each example creates and closes its own cluster.
     suppress_health_check=[HealthCheck.function_scoped_fixture, HealthCheck.too_slow],
 )
 settings.register_profile("ovn-dev", parent=SHARED, max_examples=10)
@@ -53,8 +53,7 @@ with suppress(ImportError):  # Older versions have neither the module nor the fe
 
 
 def pytest_addoption(pluginmanager: pytest.PytestPluginManager) -> None:
-    """Load ovnswap's plugin from the checkout if the package is not installed. If it is, pytest loads it by its entry
-    point."""
+    """Register ovnswap's plugin from the checkout, unless pytest has already loaded it through its entry point."""
     if not pluginmanager.is_registered(harness.pytest_plugin):
         pluginmanager.register(harness.pytest_plugin, "ovnswap")
 
@@ -73,21 +72,23 @@ def pytest_sessionstart() -> None:
 
 @pytest.hookimpl(tryfirst=True)
 def pytest_runtest_logstart() -> None:
-    """Between two tests: remove the garbage of the last one, and keep what is left out of all later collections. To go
-    through the modules and ten thousand tests again and again takes a tenth of a run."""
+    """Collect the previous test's garbage, and exclude all surviving objects from later collections.
+
+    Repeatedly scanning the modules and about ten thousand test items would take a tenth of the run time.
+    """
     gc.collect()
     gc.freeze()
 
 
-# -- the backend kind: one cluster for the whole run, from pytest-kind ------------------------------------------------
-# Its own fixture takes no configuration and downloads an old kind (pytest-kind 22.11.1 has v0.17.0); this one gives it
-# the lab's configuration and node image, and the kind on PATH. Its options go on working, but for --cluster-name:
-# LAB_NAME.
+# -- The kind backend: one pytest-kind cluster for the whole session --------------------------------------------------
+# This fixture overrides pytest-kind's, which accepts no cluster configuration and downloads an old kind (v0.17.0 in
+# pytest-kind 22.11.1). It uses the lab's configuration and node image, and the kind binary on PATH. The options of
+# pytest-kind still work, except that LAB_NAME replaces --cluster-name.
 
 
 @pytest.fixture(scope="session")
 def kind_cluster(request: pytest.FixtureRequest) -> Iterator[Any]:
-    """The kind cluster for the scenarios. It is deleted afterwards if this run has created it."""
+    """Provide the kind cluster for the scenarios, and delete it afterwards if this session created it."""
     from harness.executors.kind import executor
 
     def option(name: str) -> Any:
@@ -95,7 +96,7 @@ def kind_cluster(request: pytest.FixtureRequest) -> Iterator[Any]:
 
     where = executor.directory()
     where.mkdir(parents=True, exist_ok=True)
-    # By the cluster's name, as runs in other checkouts would begin the same cluster anew.
+    # Lock by cluster name, because sessions in other checkouts would reset the same cluster.
     with FileLock(Path(tempfile.gettempdir(), f"{executor.name()}.tests.lock")):
         kubeconfig = Path(option("kubeconfig") or where / "kubeconfig")
         image = option("kind_image") or executor.lab("prepare").strip() or None
@@ -115,7 +116,7 @@ def kind_cluster(request: pytest.FixtureRequest) -> Iterator[Any]:
 
 
 class Fitting:
-    """Creates clusters, and skips a scenario that does not fit the kind cluster."""
+    """A cluster factory that skips the scenario if the kind cluster cannot provide the requested spec."""
 
     def __init__(self, maker: Any) -> None:
         self._maker = maker
@@ -133,8 +134,7 @@ class Fitting:
 
 
 class Unhurried:
-    """Creates clusters of real servers, with longer cluster seconds on a busy machine, so that all deadlines are longer
-    too."""
+    """A cluster factory for real servers that slows cluster time on a busy machine, which extends all timeouts."""
 
     def __init__(self, maker: Any, members: int) -> None:
         self._maker = maker
@@ -149,13 +149,13 @@ class Unhurried:
 
 
 def slowness() -> float:
-    """Factor for a busy machine: processes that want to run, for each processor, divided by two; from 1 to 4."""
+    """Return the time scale factor: half the load average per CPU, limited to the range from 1 to 4."""
     return min(max(os.getloadavg()[0] / (2 * (os.cpu_count() or 1)), 1.0), 4.0)
 
 
 @pytest.fixture
 def ovn(ovn: Any, ovn_backend: str, request: pytest.FixtureRequest) -> Any:
-    """The plugin's fixture ``ovn``, on ``kind`` with this session's cluster, on ``ovsdb`` adapted to a busy machine."""
+    """Wrap the plugin's ``ovn`` fixture to use the session's cluster on kind, and to adapt to load on ovsdb."""
     if ovn_backend == "ovsdb":
         marker = request.node.get_closest_marker("ovn")
         return Unhurried(ovn, marker.kwargs.get("nodes", 3) if marker else 3)

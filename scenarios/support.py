@@ -1,4 +1,7 @@
-"""What the scenarios share. All but :func:`mainly` is part of the package, so that scenarios elsewhere have it too."""
+"""Shared helpers for the scenarios.
+
+Everything except :func:`mainly` is re-exported from the ``harness`` package, so your own scenarios can use it too.
+"""
 
 from __future__ import annotations
 
@@ -63,8 +66,10 @@ T = TypeVar("T")
 
 
 def mainly(one: T, values: Iterable[T]) -> list[object]:
-    """Values for parametrize. On backends where a scenario takes minutes only ``one`` is used, the others with
-    ``--ovn-all``."""
+    """Return ``values`` for ``parametrize``, with every value except ``one`` marked ``further``.
+
+    Backends on which a scenario takes minutes run only ``one``, unless ``--ovn-all`` is given.
+    """
     listed = list(values)
     assert one in listed, f"{one} is none of {listed}"
     return [value if value == one else pytest.param(value, marks=pytest.mark.further) for value in listed]

@@ -1,4 +1,4 @@
-"""Bring a node in: into two or four members, by the page and by ours."""
+"""Add a node to a cluster of two or four members, with the documented procedure and with the guarded procedure."""
 
 from __future__ import annotations
 

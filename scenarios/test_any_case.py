@@ -1,7 +1,7 @@
-"""Guarded procedures on any cluster and release, with any schedule and up to two faults anywhere: no run is ever
-unsafe.
+"""Property test: the guarded procedures are safe for any cluster, release and schedule, with up to two faults.
 
-Left out are faults after which disks lack what they had stored, and other operators.
+A fault can occur at any point of the run. The test excludes faults that lose data stored on disk, and concurrent
+changes by other operators.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""What a client has read it does not miss later, unless what was acknowledged is lost."""
+"""Test monotonic reads: a row that a client has read disappears only if acknowledged writes are lost."""
 
 from __future__ import annotations
 
@@ -15,15 +15,18 @@ SOON = support.FORMS_WITHIN
 
 
 def test_a_client_notices_that_all_servers_were_put_back(ovn: support.Maker) -> None:
-    """Each of them forgets what it had acknowledged. A client turns away from servers that are behind what it has read;
-    once they have come as far again, rows that it had read are not there (S18)."""
+    """Restoring old files on every server loses acknowledged writes, which the client detects (S18).
+
+    The client rejects servers whose log is behind its last read. Once the servers reach that log index again, the
+    client accepts them and finds that rows it has read are missing.
+    """
     three = support.cluster(ovn, 3)
     nodes = support.labelled(three)
     assert three.inject(Fault(FaultKind.KEEP_COPY, nodes))
     client = three.client()
     client.start()
     three.wait(lambda: len(client.history().acknowledged(Database.NB)) >= 5, SOON, "the first writes")
-    three.sleep(25.0)  # it reads all rows, again and again
+    three.sleep(25.0)  # Give the client time to read all rows several times.
     told = client.history()
     read = set(told.acknowledged(Database.NB))
     assert told.regressions == ()

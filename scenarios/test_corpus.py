@@ -1,6 +1,7 @@
-"""Every known failure of the corpus, replayed: the documented and the guarded procedure end as its file says.
+"""Replay each known failure in the corpus, and check that the procedures end with the verdicts recorded in its file.
 
-`make track-record` writes scenarios/corpus/README.md from the same files.
+Both the documented and the guarded procedures are covered. ``make track-record`` generates scenarios/corpus/README.md
+from the same files.
 """
 
 from __future__ import annotations

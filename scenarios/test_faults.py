@@ -1,4 +1,4 @@
-"""Every fault has its effect, the same on every backend: what fails, what goes on, what recovers."""
+"""Test that each fault has the same effect on every backend, and that the cluster recovers as expected."""
 
 from __future__ import annotations
 
@@ -13,8 +13,9 @@ from scenarios import support
 SOON = support.FORMS_WITHIN
 
 NOT_IN_A_CLUSTER = pytest.mark.ovn(backends=["sim", "ovsdb"])
-"""Faults of disks, late links and wrong probes need access to the process or the model, which a kind cluster does not
-give."""
+"""Marker for faults that a kind cluster cannot inject. Disk faults, link delays and false probe results require access
+to the server process or to the simulator.
+"""
 
 
 @pytest.fixture
@@ -122,7 +123,7 @@ def test_paused_servers_do_not_answer_until_they_are_resumed(three: LabExecutor)
 
 @pytest.mark.further
 def test_a_server_that_slept_while_its_leader_died_behind_a_cut_catches_up(three: LabExecutor) -> None:
-    """Its connection to the dead process looks alive to it; what it sends there is answered by a reset."""
+    """The paused server's connection to the dead leader still appears open, until a write to it gets a TCP reset."""
     executor = cutting(three, FaultKind.PARTITION)
     client = executor.client()
     client.start()
@@ -169,7 +170,7 @@ def test_armed_faults_happen_while_time_passes(three: LabExecutor) -> None:
     assert first >= 2.0
 
 
-# -- one database, two nodes, bad links -------------------------------------------------------------------------------
+# -- Network faults: one database, one pair of nodes, degraded links ---------------------------------------------------
 
 
 @pytest.mark.parametrize(
@@ -238,7 +239,7 @@ def test_writes_get_through_links_that_are_lossy_or_uneven(three: LabExecutor, k
     everywhere(executor, client)
 
 
-# -- disks ------------------------------------------------------------------------------------------------------------
+# -- Disk faults -------------------------------------------------------------------------------------------------------
 
 
 def test_an_old_copy_of_a_followers_files_is_brought_up_to_date(three: LabExecutor) -> None:
@@ -297,7 +298,7 @@ def test_a_leader_whose_disk_is_full_fails_and_the_others_elect_another(three: L
 
 @NOT_IN_A_CLUSTER
 def test_a_follower_whose_disk_is_full_does_not_count(three: LabExecutor) -> None:
-    """It says that it is a healthy member, and serves what it did not store; but it acknowledges nothing."""
+    """The follower reports itself as a healthy member and serves rows it has not stored, but acknowledges nothing."""
     leader = support.leader(three, Database.NB)
     node, third = (name for name in support.labelled(three) if name != leader)
     full = Fault(FaultKind.DISK_FULL, (node,))
@@ -308,7 +309,7 @@ def test_a_follower_whose_disk_is_full_does_not_count(three: LabExecutor) -> Non
     assert status is not None
     assert (status.status, status.has_leader) == ("cluster member", True)
     assert three.inject(Fault(FaultKind.PAUSE, (third,)))
-    three.sleep(1.0)  # what was on its way
+    three.sleep(1.0)  # Let in-flight writes complete.
     before = len(client.history().acknowledged(Database.NB))
     three.sleep(4.0)
     assert len(client.history().acknowledged(Database.NB)) <= before, "two of three are up, and that is not enough"
@@ -321,7 +322,7 @@ def test_a_follower_whose_disk_is_full_does_not_count(three: LabExecutor) -> Non
 
 @NOT_IN_A_CLUSTER
 def test_a_file_with_a_hole_does_not_keep_a_member_away(three: LabExecutor) -> None:
-    """A follower's disk was full for a while: its file skips entries, and the start script makes a new one."""
+    """A full disk leaves a gap in a follower's log file, so the start script re-creates the file after a restart."""
     node = follower(three)
     sid = sid_of(three, node)
     assert three.inject(Fault(FaultKind.DISK_FULL, (node,)))
@@ -350,7 +351,7 @@ def test_slow_disks_of_a_majority_make_every_write_wait(three: LabExecutor) -> N
     support.in_order(executor)
 
 
-# -- the kubelet ------------------------------------------------------------------------------------------------------
+# -- Kubelet and probe faults ------------------------------------------------------------------------------------------
 
 
 def test_servers_that_are_asked_to_end_are_restarted_too(three: LabExecutor) -> None:
@@ -410,11 +411,11 @@ def test_a_probe_that_says_yes_keeps_a_bad_pod_in(three: LabExecutor) -> None:
     support.in_order(three)
 
 
-# -- what they share --------------------------------------------------------------------------------------------------
+# -- Helpers -----------------------------------------------------------------------------------------------------------
 
 
 def writing(executor: LabExecutor, rows: int) -> Client:
-    """A client that has written so many rows, and goes on."""
+    """Start a client and return it, still running, once nb has acknowledged at least ``rows`` writes."""
     client = executor.client()
     client.start()
     executor.wait(lambda: len(client.history().acknowledged(Database.NB)) >= rows, SOON, "the first writes")
@@ -422,7 +423,7 @@ def writing(executor: LabExecutor, rows: int) -> Client:
 
 
 def everywhere(executor: LabExecutor, client: Client) -> None:
-    """Whatever was acknowledged is on every member."""
+    """Stop the client, and wait until every member has all the writes that nb acknowledged."""
     acknowledged = set(client.stop().acknowledged(Database.NB))
     assert acknowledged
     for node in support.labelled(executor):

@@ -1,4 +1,4 @@
-"""Mistakes of operators, on every backend: each hazard really occurs, and the guarded procedure refuses it."""
+"""Reproduce operator mistakes on every backend, and check that the guarded procedures prevent them."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ pytestmark = pytest.mark.further
 
 
 def next_deleted(executor: LabExecutor) -> Pod:
-    """The pod that a rollout, or a scale-down, would take first."""
+    """Return the pod that a rollout or scale-down would delete first."""
     view = executor.view()
     workload = view.workload(CENTRAL)
     assert workload is not None
@@ -33,12 +33,15 @@ def next_deleted(executor: LabExecutor) -> Pod:
 
 
 def plan_of(verb: str, target: Target, *steps: Step) -> Plan:
-    """A plan from steps as somebody typed them."""
+    """Build a plan without preflight checks, as if an operator ran the steps manually."""
     return Plan("typed by hand", verb, None, target, steps)
 
 
 def careless_add(executor: LabExecutor, name: str) -> Plan:
-    """Label, scale, then NODE_IPS with the newcomer's address in front: the page does not say where it belongs."""
+    """Return a plan that labels the node, scales up, and then puts the new address first in NODE_IPS.
+
+    The Kube-OVN documentation does not specify where in the list the new address belongs.
+    """
     view = executor.view()
     node, central = view.node(name), view.workload(CENTRAL)
     assert node is not None
@@ -54,7 +57,7 @@ def careless_add(executor: LabExecutor, name: str) -> Plan:
 
 
 def one_of_two_lost(ovn: support.Maker) -> tuple[LabExecutor, str]:
-    """Two members, one of them without power, and a spare."""
+    """Create a two-member cluster, power off one member, and return the executor and the name of a spare node."""
     executor = support.cluster(ovn, 2, spares=1)
     _, second, spare = (node.name for node in executor.view().nodes)
     assert executor.inject(Fault(FaultKind.NODE_DOWN, (second,)))
@@ -71,7 +74,7 @@ def ready(executor: LabExecutor, name: str) -> bool:
 
 
 def test_a_newcomer_first_in_node_ips_founds_a_second_cluster(ovn: support.Maker) -> None:
-    """With no leader in sight the first address of NODE_IPS creates a cluster of its own: split brain."""
+    """If no leader is reachable, the first node in NODE_IPS bootstraps its own cluster, which causes a split brain."""
     executor, spare = one_of_two_lost(ovn)
     _, second, _ = (node.name for node in executor.view().nodes)
     before = executor.status(Database.NB, executor.view().nodes[0].name).status
@@ -100,9 +103,10 @@ def test_the_guarded_add_refuses_without_a_leader(ovn: support.Maker) -> None:
 
 
 def test_node_ips_before_scale_founds_a_second_cluster_too(ovn: support.Maker) -> None:
-    """No fault at all: two healthy members, the newcomer labelled and first, NODE_IPS set before the scale.
+    """Setting NODE_IPS before scaling up can cause a split brain in a healthy two-member cluster, without any fault.
 
-    The rollout deletes the nb leader's pod, its replacement goes to the free node at once and sees no leader.
+    The new node is labeled and listed first. The rollout deletes the nb leader's pod. The replacement pod is
+    immediately scheduled on the new node, where it finds no leader.
     """
     executor = support.cluster(ovn, 2, spares=1)
     victim = next_deleted(executor).node
@@ -122,7 +126,7 @@ def test_node_ips_before_scale_founds_a_second_cluster_too(ovn: support.Maker) -
 
 
 def test_kicking_a_live_member_while_another_is_down_loses_the_cluster(ovn: support.Maker) -> None:
-    """OVSDB answers ``started removal`` and never commits it: two live servers, no leader."""
+    """OVSDB replies ``started removal`` but never commits the change, which leaves two live servers and no leader."""
     executor = support.cluster(ovn, 3)
     lost = support.target(executor, "dead")
     view = executor.view()
@@ -152,7 +156,10 @@ def test_the_guarded_remove_refuses_a_live_member_while_another_is_down(ovn: sup
 
 
 class FirstDeleted(ExecutorWrapper):
-    """Records on which node the first terminating ovn-central pod was, and which pods had been Ready until then."""
+    """An executor wrapper that records the node of the first terminating ovn-central pod.
+
+    ``ready`` holds the nodes whose pods were Ready in the last view before that.
+    """
 
     def __init__(self, executor: LabExecutor) -> None:
         super().__init__(executor)
@@ -169,17 +176,20 @@ class FirstDeleted(ExecutorWrapper):
 
 
 def test_the_page_typed_at_once_deletes_a_healthy_pod(ovn: support.Maker) -> None:
-    """The kicked pod is still Ready for 30 to 45 seconds, and ``scale`` takes the most recently Ready one."""
+    """Running the documented commands without a pause makes the scale-down delete a healthy member's pod.
+
+    The kicked server's pod stays Ready for 30 to 45 seconds, and Kubernetes deletes the pod that became Ready last.
+    """
     for _ in range(3):
         kicked, seen = typed_at_once(support.cluster(ovn, 3))
-        if kicked in seen.ready:  # else the machine stood still for so long that nothing was typed at once
+        if kicked in seen.ready:  # Otherwise, a stall of the test machine acted as a pause, so retry.
             break
     assert kicked in seen.ready
     assert seen.node != kicked, "the kicked pod was kept and a member deleted"
 
 
 def typed_at_once(executor: LabExecutor) -> tuple[str, FirstDeleted]:
-    """The page up to ``scale``: whose server was kicked, and what was seen."""
+    """Run the documented removal through its ``scale`` step. Return the kicked node and the recorded pod states."""
     pods = sorted(executor.view().pods_of(CENTRAL), key=lambda pod: pod.name)
     longest = min(reversed(pods), key=lambda pod: pod.ready_since or 0.0)
     if longest.name == next_deleted(executor).name:
@@ -195,7 +205,7 @@ def typed_at_once(executor: LabExecutor) -> tuple[str, FirstDeleted]:
 
 @pytest.mark.parametrize("verb", ["remove", "replace"])
 def test_guarded_with_deletion_cost_and_affinity(ovn: support.Maker, ovn_record, verb: str) -> None:
-    """Kubernetes 1.22, chart placement, and the workloads that the page forgets."""
+    """Use Kubernetes 1.22, the Helm chart's node affinity, and client workloads that the documentation omits."""
     versions = dataclasses.replace(support.ClusterSpec().versions, kubernetes=(1, 22))
     options = {"versions": versions, "placement": "affinity", "extra_workloads": True}
     executor = support.cluster(ovn, 3, spares=1, **options)

@@ -1,7 +1,8 @@
-"""A leaver's pod that was replaced too early: its replacement has no node, and the rollout waits for it for ever.
+"""Test recovery from a rollout that is stuck because it replaced the old node's pod too early.
 
-Kubernetes first deletes pods that are not Ready, and the pod of a kicked server is not. The guarded procedure scales in
-(``MakeRoom``): one outdated pod is deleted, and the pending one takes its node.
+Kubernetes first deletes pods that are not Ready, such as the pod of a kicked server. The replacement pod has no node to
+run on, so the rollout waits indefinitely. The guarded procedure scales down (``MakeRoom``), which deletes one outdated
+pod and frees its node for the pending pod.
 """
 
 from __future__ import annotations
@@ -25,12 +26,12 @@ def typed(executor: LabExecutor, *steps: Step) -> RunResult:
 
 
 def pods(view: ClusterView) -> dict[str, str | None]:
-    """Names of ovn-central's active pods, with their nodes."""
+    """Return the node of each active ovn-central pod, by pod name."""
     return {pod.name: pod.node for pod in view.pods_of(CENTRAL) if pod.active}
 
 
 def rolled_too_early(executor: LabExecutor, leaver: str) -> str:
-    """Take ``leaver`` out of raft, and let a rollout begin: its pod goes first. Returns the pod that has no node."""
+    """Remove ``leaver`` from Raft and start a rollout, which replaces its pod first. Return the pending pod's name."""
     node = executor.view().node(leaver)
     assert node is not None
     typed(executor, *(Remove(database, node.address) for database in DATABASES), Unlabel(leaver, "kube-ovn/role"))

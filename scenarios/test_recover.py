@@ -1,4 +1,4 @@
-"""Build the databases anew from the last copy, after two of three members were really lost."""
+"""Rebuild the databases from the last surviving copy after two of three members are lost."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from harness.runner.session import last_copies
 from scenarios import support
 
 FIRST, SECOND, THIRD = range(3)
-"""Numbers of members: on kind their names begin with that of the cluster."""
+"""Member indexes. Node names cannot be hard-coded, because on kind they start with the cluster name."""
 LOST = {
     "disks": (("wipe", SECOND), ("wipe", THIRD)),
     "machines": (("node-loss", SECOND), ("node-loss", THIRD)),
@@ -34,7 +34,7 @@ def test_every_row_of_the_last_copy_is_there_afterwards(ovn: support.Maker, ovn_
         found = last_copies(executor, executor.view())
         return found if tuple(found) == lost else None
 
-    # Probes restart the pods whose other database is damaged, so that the one that is well may lack a leader at times.
+    # Failing probes restart the pods that have one damaged database, so the healthy database can briefly lack a leader.
     held = executor.wait(copies, support.FORMS_WITHIN, "all that is well to have a leader")
     assert all(held.values()), "the servers that are left hold rows"
     well = {database: executor.view().cluster_id(database) for database in DATABASES if database not in lost}

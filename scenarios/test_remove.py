@@ -1,4 +1,4 @@
-"""Take a node out: the page's order against ours, whatever the node's role."""
+"""Remove a node in each role, and compare the documented procedure with the guarded procedure."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ ROLES = support.mainly("leads-both", support.ROLES)
 LIVING = support.mainly("leads-both", [role for role in support.ROLES if role != "dead"])
 
 ELECTION_TIMER = ClusterSpec().election_timer_ms / 1000
-"""T, in cluster seconds."""
+"""The Raft election timer, in cluster seconds."""
 
 
 @pytest.mark.parametrize("members", SIZES)
@@ -43,7 +43,7 @@ def test_guarded_remove_of_a_dead_node_from_five(ovn: support.Maker, ovn_record)
 
 @pytest.mark.further
 def test_guarded_remove_of_a_dead_node_from_three_is_refused(ovn: support.Maker) -> None:
-    """Two members are left, and NODE_IPS can only change by restarting each: the plan says so instead of doing it."""
+    """The plan is refused because changing NODE_IPS restarts the two remaining members, which loses quorum."""
     executor = support.cluster(ovn, 3)
     node = support.target(executor, "dead")
     before = executor.view()
@@ -66,8 +66,9 @@ def test_guarded_remove_of_a_dead_node_from_three_with_the_stall_accepted(ovn: s
 
 @pytest.mark.parametrize("role", ROLES)
 def test_documented_remove_from_three_stops_the_writes(ovn: support.Maker, ovn_record, role: str) -> None:
-    """The page restarts each pod of a two-member cluster: quorum is lost, twice, also when all is done with care."""
-    executor = support.cluster(ovn, 3, spares=1)  # the spare takes kube-ovn-controller's pod when a node is dead
+    """The documented procedure restarts both remaining members, so even a careful operator loses quorum twice."""
+    # If a node is dead, the kube-ovn-controller pod needs the spare node to run on.
+    executor = support.cluster(ovn, 3, spares=1)
     node = support.target(executor, role)
     outcome = support.swap(executor, documented.remove(executor.view(), node), pace=support.CAREFUL)
     ovn_record(stall=outcome.stall(), worst_margin=outcome.worst_margin)

@@ -1,4 +1,4 @@
-"""Take a node out and put the same node in again, as after a reinstallation."""
+"""Remove a node and add the same node again, as an operator would when reinstalling it."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Repair a member in place, on a cluster that is really damaged in that way, while a client writes."""
+"""Damage a member, then repair it in place while a client writes."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from scenarios import support
 @pytest.mark.parametrize("fault", support.mainly("kicked", ("kicked", "wipe", "nb-damaged", "sb-damaged")))
 def test_a_member_comes_back_with_a_copy_of_the_others(ovn: support.Maker, ovn_record, fault: str) -> None:
     executor = ovn(ClusterSpec(members=3))
-    node = executor.view().labelled()[1].name  # on kind it begins with the cluster's name
+    node = executor.view().labelled()[1].name  # On kind, node names start with the cluster name.
     begin(executor, ClusterSpec(members=3, begin=((fault, node),)))
     plan = repair(executor.view(), node)
     outcome = support.swap(executor, plan, pace=support.CAREFUL)

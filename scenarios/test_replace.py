@@ -1,4 +1,4 @@
-"""Put a spare node in an old one's place, in one procedure."""
+"""Replace a member with a spare node in a single procedure."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Put a backup back into a running cluster of real servers."""
+"""Restore a backup into a running cluster of real ovsdb-server processes."""
 
 from __future__ import annotations
 

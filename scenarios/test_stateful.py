@@ -1,7 +1,8 @@
-"""Operators who stop anywhere, faults and time in any order: what must hold whatever the history.
+"""Stateful property test: the safety properties hold for any sequence of partial runs, faults and delays.
 
-A state machine: its rules are an operator who runs the procedure for some steps, a fault now or a little later, an end
-of faults, time, and a look. Simulation only. A failing history is printed as the calls that lead to it, and shrinks.
+The rules of the Hypothesis state machine run some steps of the procedure, inject or schedule faults, end the faults,
+advance time, and check the cluster. The test runs only in the simulator. Hypothesis shrinks a failing sequence and
+prints the calls that reproduce it.
 """
 
 from __future__ import annotations
@@ -28,18 +29,18 @@ from harness.runner.session import JudgedSession, end_state
 pytestmark = pytest.mark.ovn(backends=["sim"])
 
 CONVERGES = 600.0
-"""Cluster seconds without faults until both databases must be in order."""
+"""The time to wait for both databases to become healthy after the faults end, in cluster seconds."""
 SPREADS = 10.0
 RULES = 12
-"""Rules in one history."""
+"""The maximum number of rules in one generated sequence."""
 
 
 class OperatorStopped(BaseException):
-    """The shell was closed here."""
+    """Raised to interrupt a run, as if the operator had closed the terminal."""
 
 
 class Swaps(RuleBasedStateMachine):
-    """One cluster and one procedure. ``lab`` and the ``kinds`` of faults are given by the test."""
+    """A state machine for one cluster and one procedure. The test sets ``lab`` and the fault ``kinds``."""
 
     lab: Lab
     kinds: tuple[FaultKind, ...] = strategies.NODE_FAULTS
@@ -62,7 +63,7 @@ class Swaps(RuleBasedStateMachine):
 
     @rule(steps=st.integers(1, 8))
     def operator(self, steps: int) -> None:
-        """Somebody makes the plan from what is there, does so many steps of it, and leaves."""
+        """Create a plan from the current state, and interrupt it after ``steps`` steps that change the cluster."""
         assert self.cluster is not None
         done = 0
 
@@ -99,7 +100,7 @@ class Swaps(RuleBasedStateMachine):
 
     @rule()
     def check(self) -> None:
-        """Somebody looks: whatever is under way, each database is one cluster."""
+        """Check that each database has a single cluster ID, even during a change."""
         assert self.cluster is not None
         assert violations(EndState(self.cluster.view(), frozenset()), (OneClusterId,)) == []
 
@@ -110,7 +111,10 @@ class Swaps(RuleBasedStateMachine):
             assert not self.raft_violations()
 
     def raft_violations(self) -> list[str]:
-        """What raft must keep whatever operators and faults do; who asked for it is not judged here."""
+        """Return the violations of Raft's safety properties, which must hold regardless of operators and faults.
+
+        Rules about the operator's own actions are not checked here.
+        """
         return [str(v) for v in self.watched.monitor.violations if v.invariant.startswith("S")]
 
     def _heal(self) -> None:
@@ -120,7 +124,7 @@ class Swaps(RuleBasedStateMachine):
             self.inner.inject(Fault(FaultKind.NODE_UP, (name,)))
 
     def teardown(self) -> None:
-        """No more faults: what was acknowledged is there, in one cluster."""
+        """End all faults, then check that each database is a single cluster with every acknowledged write."""
         try:
             if self.cluster is not None:
                 self._end()
@@ -129,7 +133,7 @@ class Swaps(RuleBasedStateMachine):
 
     def _end(self) -> None:
         assert self.cluster is not None
-        self.inner.sleep(120.0)  # faults that were still to come
+        self.inner.sleep(120.0)  # Let the remaining scheduled faults fire.
         self._heal()
         try:
             self.cluster.wait(self._in_order, CONVERGES, "both databases to be in order")
@@ -151,7 +155,7 @@ def machine(ovn: Lab) -> type[Swaps]:
 
 
 def test_a_history_that_is_not_survived_is_found(machine: type[Swaps]) -> None:
-    """Kube-OVN's start script founds a second cluster, or lets a ghost's rows go, when disks are wiped."""
+    """After disks are wiped, Kube-OVN's start script can bootstrap a second cluster or lose a stale member's rows."""
     wiped = type("Wiped", (machine,), {"kinds": (FaultKind.WIPE, FaultKind.NODE_DOWN)})
     seeking = settings(stateful_step_count=8, max_examples=200, phases=[Phase.generate], derandomize=True)
     with pytest.raises(AssertionError):

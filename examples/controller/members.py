@@ -1,10 +1,10 @@
-"""Keeps the members of ovn-central equal to the nodes with its label, by ovnswap's guarded procedures.
+"""Example controller that keeps ovn-central's members in sync with the labeled nodes, using the guarded procedures.
 
     pip install kopf 'ovnswap[kube]'
     kopf run -A --standalone members.py
 
-One change at a time. What has begun is written on the Deployment, so that whoever starts next goes on with it. While a
-node comes or goes, a PodDisruptionBudget holds the drain of all others.
+The controller applies one change at a time. It records the change in an annotation on the Deployment, so that it can
+resume after a restart. While a node is added or removed, a PodDisruptionBudget blocks draining the other members.
 """
 
 import uuid
@@ -16,13 +16,15 @@ from kubernetes import client, config
 from harness import NothingToDo, connect_cluster, procedures, run
 
 PLACED = "kube-ovn/role"
-"""Label of the nodes on which ovn-central is to run; its value is ``master``."""
+"""The label of the nodes that should run ovn-central. Its value is ``master``."""
 WAITS = "members.example.org/waits"
-"""The label in its place while another node is brought in: a pod that went there would find no address of its own."""
+"""The label that replaces ``PLACED`` on a new node while a change to another node is in progress. A pod scheduled on
+the waiting node would not find its own address in NODE_IPS.
+"""
 BEGUN = "members.example.org/begun"
-"""Annotation of the Deployment: the change that is under way, such as ``remove 172.18.0.5``."""
+"""The Deployment annotation that records the change in progress, such as ``remove 172.18.0.5``."""
 USUAL = 3
-"""Members that are enough: of more than these a cordoned one is taken out, as its machine is about to go."""
+"""The normal number of members. Above it, a cordoned member is removed, because its machine is about to be deleted."""
 
 
 @kopf.on.startup()
@@ -33,7 +35,7 @@ def configure(settings: kopf.OperatorSettings, **_):
 
 @kopf.index("", "v1", "nodes")
 def nodes(name, meta, labels, spec, status, **_):
-    """Those with one of the labels: address -> (name, whether it is cordoned, whether it is placed)."""
+    """Index the nodes that have either label, as address -> (name, is cordoned, has the ``PLACED`` label)."""
     if meta.get("deletionTimestamp") or not {PLACED, WAITS} & set(labels):
         return None
     address = next(one["address"] for one in status["addresses"] if one["type"] == "InternalIP")
@@ -61,8 +63,12 @@ def members(spec) -> list[str]:
 
 
 def next_change(listed: list[str], there: dict) -> str:
-    """Nodes that are gone leave first, as they count against the majority. An even number of members tolerates no more
-    than one less: a newcomer waits until another comes, or one goes."""
+    """Return the next membership change, or an empty string if there is none.
+
+    Missing nodes are removed first, because they still count towards the quorum size. An even-sized cluster tolerates
+    no more failures than a cluster with one member fewer. A single new node therefore waits until a second node arrives
+    or a member leaves, unless the current size is even.
+    """
     new = [address for address, (_, cordoned, _) in there.items() if address not in listed and not cordoned]
     leaving = [address for address in listed if address not in there]
     leaving += [address for address in listed if address in there and there[address][1]]
@@ -74,20 +80,20 @@ def next_change(listed: list[str], there: dict) -> str:
 
 
 def carry_out(change: str, names: dict[str, str], remember, logger) -> None:
-    """An error is kopf's to log; it comes here again after a while."""
+    """Plan and apply ``change``. Exceptions propagate to kopf, which logs them and retries after a delay."""
     verb, *addresses = change.split()
     config.load_config()
     uid = client.CoreV1Api().read_namespace("kube-system").metadata.uid
     with closing(connect_cluster(None, "in-cluster", uid, may_create_pods=True)) as cluster:
         try:
             plan = getattr(procedures.guarded, verb)(cluster.view(), *(names.get(one, one) for one in addresses))
-        except NothingToDo:  # whoever began it came to its end
+        except NothingToDo:  # The change is already complete.
             remember(None)
             return
         if plan.refusals:
             logger.warning(f"not now: {change}: {plan.refusals[0].seen}")
             return
-        cluster.acquire(f"members-{uuid.uuid4().hex[:8]}")  # nobody else may change the members meanwhile
+        cluster.acquire(f"members-{uuid.uuid4().hex[:8]}")  # The lock prevents concurrent membership changes.
         logger.info(f"begins: {change}")
         remember(change)
         run(cluster, plan)
@@ -106,7 +112,7 @@ def note(name: str, namespace: str, change: str | None) -> None:
 
 
 def hold_drains(namespace: str, hold: bool) -> None:
-    """No pod of ovn-central may be evicted while the members change; one at a time otherwise."""
+    """Update the PodDisruptionBudget to block ovn-central evictions if ``hold`` is true, or allow one at a time."""
     spec = {"maxUnavailable": int(not hold), "selector": {"matchLabels": {"app": "ovn-central"}}}
     budget = {
         "apiVersion": "policy/v1",

@@ -26,13 +26,13 @@ if TYPE_CHECKING:
     from harness.tape import Tape
 
 LAB_BACKENDS = ("sim", "ovsdb", "kind")
-"""Backends that make their own clusters."""
+"""Backends that create their own clusters."""
 CLUSTER_BACKENDS = ("kube",)
-"""Backends that work on a cluster that is there already."""
+"""Backends that connect to an existing cluster."""
 
 
 def unavailable(backend: str) -> str | None:
-    """Why ``backend`` can't run here, with the line that installs what is missing; None if it can."""
+    """Return the reason why ``backend`` cannot run here, with installation instructions, or None if it can run."""
     if backend == "sim":
         return None
     if backend == "ovsdb":
@@ -51,7 +51,7 @@ def unavailable(backend: str) -> str | None:
 
 
 def require(backend: str) -> None:
-    """Raises :class:`BadInput`, with the line that installs what is missing, if ``backend`` can't run here."""
+    """Raise :class:`BadInput` with installation instructions if ``backend`` cannot run here."""
     if (reason := unavailable(backend)) is not None:
         raise BadInput(f"backend {backend} can't run here: {reason}")
 
@@ -63,10 +63,10 @@ def load(backend: str) -> None:
 
 
 def create(backend: str, spec: ClusterSpec, *, tape: Tape | None = None, keep: bool = False) -> LabExecutor:
-    """A new cluster by ``spec``: formed, settled, every member a caught-up voter. The caller closes it.
+    """Create a cluster from ``spec`` and wait until every member is an up-to-date voter. The caller must close it.
 
-    ``tape`` decides a simulation's choices (default: the happy schedule); ``keep`` leaves files and processes behind
-    when it is closed. Raises :class:`BadInput` for an unknown backend or one that can't run here.
+    ``tape`` is the simulator's schedule, which defaults to the baseline schedule. With ``keep``, closing the cluster
+    leaves its files and processes in place. Raises :class:`BadInput` if the backend is unknown or cannot run here.
     """
     require(backend)
     if spec.members < 1 or spec.spares < 0:

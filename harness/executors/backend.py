@@ -1,5 +1,7 @@
-"""What a backend gives to the one executor that changes clusters: Kubernetes' objects, servers that answer and take
-commands, the directories of nodes, and a clock."""
+"""The interface that a backend implements for the shared executor in ``base.py``.
+
+A backend provides Kubernetes objects, access to the database servers and to the nodes' directories, and a clock.
+"""
 
 from __future__ import annotations
 
@@ -13,10 +15,10 @@ from harness.executor import Reply
 Object = Mapping[str, Any]
 
 FIELD_MANAGER = "ovnswap"
-"""The name under which ``managedFields`` of an object lists our changes."""
+"""The field manager name that identifies ovnswap's changes in an object's ``managedFields``."""
 
 PAUSE = 1.0
-"""Seconds between two attempts to ask an API server."""
+"""The delay between retries of an API request, in seconds."""
 
 
 class Failure(Exception):
@@ -35,58 +37,63 @@ class Failure(Exception):
 
     @property
     def passing(self) -> bool:
-        """Whether it may work again in a moment: no answer, too many requests, a server that starts or stops."""
+        """Whether the failure is transient: no response, rate limiting, or a server error such as during a restart."""
         return self.status in (0, 429, 500, 502, 503, 504)
 
 
 class Objects(Protocol):
-    """Kubernetes' objects as the API server has them: JSON that nobody changes but the server.
+    """Access to Kubernetes objects in the API server's JSON format. Callers must not modify the returned objects.
 
-    ``kind`` is as in a manifest; a node is in namespace "".
+    ``kind`` is spelled as in a manifest. Nodes use the namespace "".
     """
 
     @property
     def patience(self) -> float:
-        """Seconds for which a change is tried again while the server does not answer."""
+        """The timeout for retrying a change while the API server is unavailable, in seconds."""
 
     def find(self, kind: str, namespace: str, name: str) -> Object | None:
-        """One object; None if it does not exist. Raises OvnswapError if the server can't be asked."""
+        """Return an object, or None if it does not exist. Raises OvnswapError if the request fails."""
 
     def list(self, kind: str, namespace: str, labels: str = "", fields: str = "") -> Sequence[Object]:
-        """All objects of a kind that these selectors choose. Raises as :meth:`find` does."""
+        """Return the objects that match the label and field selectors. Raises OvnswapError if the request fails."""
 
     def patch(self, kind: str, namespace: str, name: str, patch: Object, *, dry: bool = False) -> Object:
-        """Send a strategic merge patch once; the object as it is then. Raises :class:`Failure`."""
+        """Send a strategic merge patch without retrying, and return the updated object. Raises :class:`Failure`."""
 
     def delete(self, kind: str, namespace: str, name: str, uid: str, *, dry: bool = False) -> None:
-        """Ask once for the deletion of the object with this UID. Raises :class:`Failure`."""
+        """Request deletion of the object with this UID, without retrying. Raises :class:`Failure`."""
 
     def explain(self, failure: Failure, what: str) -> OvnswapError:
-        """The error that a user sees for ``failure`` while doing ``what``."""
+        """Convert ``failure`` to a user-facing error. ``what`` describes the operation that failed."""
 
 
 class Door(Protocol):
-    """Each backend has this in its own way, and besides it the methods of :class:`harness.executor.Executor` that are
-    about one server, or the files of a node."""
+    """The backend adapter.
+
+    Each backend also implements the methods of :class:`harness.executor.Executor` that access a single server or a
+    node's files.
+    """
 
     objects: Objects
     lock: Any
-    """What keeps others off the cluster; None where nobody else is."""
+    """The lock that excludes other runs from the cluster, or None if this run has no lock."""
     began: float
-    """When :meth:`now` was 0, by the API server's clock: seconds since 1970."""
+    """The Unix time at which :meth:`now` was 0, according to the API server's clock."""
 
     def ask(self, pods: Mapping[str, Object]) -> tuple[Report, ...]:
-        """``cluster/status`` of both databases' servers on these nodes, all at once, nb's first. For each node the pod
-        of ovn-central that runs there is given."""
+        """Query ``cluster/status`` of both databases on the given nodes concurrently, and return nb's reports first.
+
+        ``pods`` maps each node name to its ovn-central pod.
+        """
 
     def tell(self, database: Database, node: str, *command: str) -> Reply:
-        """Give the server on ``node`` a command of ovs-appctl, once.
+        """Send an ovs-appctl command to the server on ``node``, without retrying.
 
-        Raises :class:`harness.errors.Inconclusive` if nobody knows whether the server has heard it.
+        Raises :class:`harness.errors.Inconclusive` if it is unknown whether the server received the command.
         """
 
     def may_change(self) -> None:
-        """Called before every change: raises if this run may make none."""
+        """Raise an error if this run is not allowed to change the cluster. This is called before each change."""
 
     def now(self) -> float: ...
 

@@ -1,4 +1,4 @@
-"""The one executor that looks at a cluster's objects and changes them, whatever is behind its :class:`Door`."""
+"""The executor code that all backends share. It reads and changes Kubernetes objects through a :class:`Door`."""
 
 from __future__ import annotations
 
@@ -32,13 +32,14 @@ from harness.executors.backend import FIELD_MANAGER, PAUSE, Door, Failure, Objec
 
 
 class Changer:
-    """Changes objects of one namespace through ``door``: from the version that was looked at, and checked if the answer
-    was lost.
+    """A writer for the objects of one namespace that detects concurrent changes and handles lost responses.
 
-    A Deployment's resourceVersion changes with every pod, so a patch made from an older look would often fail for
-    nothing. What must not have changed is its ``generation``, which counts changes of its spec: a patch carries the
-    resourceVersion of a fresh look whose generation is the one that our own last change has made. Before that it is the
-    one of the first look since we have the lock, or of the last look where there is no lock.
+    A Deployment's resourceVersion changes whenever its pods do, so a patch based on an earlier read would often
+    conflict needlessly. This class compares ``generation`` instead, which counts only changes to the spec. It reads the
+    object again, checks that the generation is the expected one, and uses that read's resourceVersion in the patch.
+
+    The expected generation is the result of this run's last change. Before any change, it comes from the first read
+    after acquiring the lock, or from the latest read if there is no lock.
     """
 
     def __init__(self, door: Door, namespace: str) -> None:
@@ -46,16 +47,19 @@ class Changer:
         self._namespace = namespace
         self._known: dict[tuple[str, str], Object] = {}
         self.let_go: set[str] = set()
-        """Deployments whose rollout goes on because of us."""
+        """The names of the Deployments whose rollout this run has resumed."""
         self.dry_run = False
-        """Whether the API server only says if it would take a change."""
+        """Whether changes are sent as server-side dry runs."""
 
     def seen(self, kind: str, item: Object) -> None:
-        """Remember a workload as it is: decisions are made from this version."""
+        """Record this version of a workload as the baseline for detecting concurrent changes."""
         self._known[kind, item["metadata"]["name"]] = item
 
     def looked(self, kind: str, item: Object) -> Object:
-        """Hear of a workload in a look, and return it: as our last change left it, if the list is older than that."""
+        """Process a listed workload and return its newest known version.
+
+        The list can be older than this run's last change, in which case the result of that change is returned.
+        """
         known = self._known.get((kind, item["metadata"]["name"]))
         if self._door.lock is None or known is None:
             self.seen(kind, item)
@@ -64,11 +68,10 @@ class Changer:
         return item
 
     def workload(self, kind: str, name: str, spec: Callable[[Object], Object | None]) -> None:
-        """Patch the spec of a workload; ``spec`` makes the patch from the object as it is now, or returns None if
-        nothing is to change.
+        """Patch a workload's spec. ``spec`` builds the patch from the current object, or returns None to skip it.
 
-        Raises :class:`StepFailed` if somebody else has changed it, or the API server refuses; :class:`Inconclusive` if
-        it is not known whether the patch was carried out.
+        Raises :class:`StepFailed` if another client changed the workload or the API server rejects the patch. Raises
+        :class:`Inconclusive` if it is unknown whether the patch was applied.
         """
         self.patch_workload(kind, name, lambda item: None if (fields := spec(item)) is None else {"spec": fields})
 
@@ -82,12 +85,11 @@ class Changer:
                 raise StepFailed(f'{kind.lower()}s.apps "{name}" not found in {self._namespace}')
             wanted = build_patch(item)
             if wanted is None:
-                if sent:  # its answer was lost
+                if sent:  # An earlier attempt succeeded, but its response was lost.
                     self._adopt(kind, item)
                 return
             self._check(kind, item, noun)
-            # Sending it again after a lost answer does no harm: if the first one arrived, the resourceVersion has
-            # changed.
+            # Retrying after a lost response is safe. If the first patch was applied, the resourceVersion has changed.
             metadata = {**wanted.get("metadata", {}), "resourceVersion": item["metadata"]["resourceVersion"]}
             patch = {**wanted, "metadata": metadata}
             changed = self._patch(noun, deadline, kind, self._namespace, name, patch)
@@ -98,16 +100,19 @@ class Changer:
                 return
 
     def _adopt(self, kind: str, item: Object) -> None:
-        """Take one change for ours. If there are more, the next change of ours finds out."""
+        """Use ``item`` as the baseline if it is at most one generation ahead, assuming that this run changed it.
+
+        Otherwise, keep the old baseline, so that the next patch detects the concurrent change.
+        """
         before = self._known.get((kind, item["metadata"]["name"]))
         if not self.dry_run and (before is None or _generation(item) <= _generation(before) + 1):
             self.seen(kind, item)
 
     def hold(self, name: str) -> None:
-        """Pause a Deployment's rollout. If we have let it go, nobody is asked, neither the lock nor the version, and it
-        is tried until it holds, for as long as the API server may be away.
+        """Pause a Deployment's rollout.
 
-        Raises :class:`StepFailed` as :meth:`workload` does.
+        If this run resumed the rollout, skip the lock check. The patch has no resourceVersion precondition. Transient
+        errors are retried until the deadline. Raises :class:`StepFailed` if the API server rejects the patch.
         """
         deadline, free = self._deadline(), name in self.let_go
         where = f"deployment/{name}", deadline, "Deployment", self._namespace, name
@@ -131,21 +136,19 @@ class Changer:
         )
 
     def node(self, name: str, patch: Object) -> None:
-        """Patch a node."""
         self._repeat("Node", "", name, patch)
 
     def pod(self, name: str, patch: Object) -> None:
-        """Patch a pod."""
         self._repeat("Pod", self._namespace, name, patch)
 
     def _repeat(self, kind: str, namespace: str, name: str, patch: Object) -> None:
-        """A patch that has the same effect however often it is sent."""
+        """Send an idempotent patch, and retry transient errors until the deadline."""
         deadline = self._deadline()
         while self._patch(f"{kind.lower()} {name}", deadline, kind, namespace, name, patch) is None:
             continue
 
     def delete(self, kind: str, name: str, *, missing_ok: bool = False) -> None:
-        """Delete the pod or node with this UID, never a later one of the same name."""
+        """Delete a pod or node. A UID precondition protects a newer object with the same name."""
         deadline = self._deadline()
         namespace = self._namespace if kind == "Pod" else ""
         item = self._door.objects.find(kind, namespace, name)
@@ -171,7 +174,10 @@ class Changer:
     def _patch(
         self, noun: str, deadline: float, kind: str, namespace: str, name: str, patch: Object, *, free: bool = False
     ) -> Object | None:
-        """Send a patch once. None: look at the object, and try again. ``free``: it needs no lock."""
+        """Send a patch once. Return the updated object, or None if the caller should read it again and retry.
+
+        ``free`` skips the check that this run may change the cluster.
+        """
         if not free:
             self._door.may_change()
         try:
@@ -181,7 +187,7 @@ class Changer:
             return None
 
     def _explain(self, noun: str, failure: Failure, deadline: float) -> None:
-        """Wait a moment if the change can be tried again; raise what the operator is told if not."""
+        """Sleep briefly if the request can be retried. Otherwise, raise a user-facing error."""
         if (failure.passing or failure.status == 409) and self._door.now() < deadline:
             self._door.sleep(PAUSE)
             return
@@ -213,7 +219,7 @@ def _why(failure: Failure) -> str:
 
 
 def environment_patch(kind_of_template: Object, variable: str, value: str) -> Object | None:
-    """The patch that ``kubectl set env`` makes; None if the variable has that value already."""
+    """Return the spec patch equivalent to ``kubectl set env``, or None if the variable already has this value."""
     template = kind_of_template["spec"]["template"]["spec"]
     name = kube_objects.container_with(template, variable)
     if kube_objects.environment(template, name).get(variable) == value:
@@ -226,12 +232,13 @@ T = TypeVar("T")
 V = TypeVar("V")
 
 ROLLING = 5.0
-"""Seconds that a look waits for servers while a rollout takes pods away. The next pod goes as soon as the new one has
-been Ready for ``minReadySeconds``, and the rollout has to be held before that."""
+"""The timeout for status queries during a rollout, in seconds. It is short because Kubernetes deletes the next pod once
+the new pod has been Ready for ``minReadySeconds``, and the rollout must be paused before then.
+"""
 
 
 def is_rolling(workloads: Iterable[Workload], pods: Iterable[Pod]) -> bool:
-    """Whether a rollout of ovn-central that nobody holds has pods left to replace."""
+    """Return whether ovn-central has an unpaused rollout with pods left to replace."""
     central = next((one for one in workloads if one.name == CENTRAL and not one.paused), None)
     return central is not None and any(
         pod.app == CENTRAL and pod.active and not is_updated(pod, central) for pod in pods
@@ -239,7 +246,7 @@ def is_rolling(workloads: Iterable[Workload], pods: Iterable[Pod]) -> bool:
 
 
 class Look(NamedTuple):
-    """The objects of one moment; ``central`` are the pods in which servers run, by node."""
+    """The Kubernetes objects from one poll. ``central`` maps node names to their running ovn-central pods."""
 
     nodes: tuple[Node, ...]
     pods: tuple[Pod, ...]
@@ -248,7 +255,7 @@ class Look(NamedTuple):
 
 
 class ClusterExecutor(Door, ABC):
-    """Its subclasses give the objects, the servers, the files of nodes and the clock."""
+    """The base class of all executors. Subclasses provide the objects, servers, node files and clock."""
 
     objects: Objects
     lock: Any = None
@@ -273,7 +280,7 @@ class ClusterExecutor(Door, ABC):
             if found:
                 return found
             left = deadline - self.now()
-            if left < 1e-6:  # less than the clocks of labs know
+            if left < 1e-6:  # This is below the resolution of the lab clocks.
                 raise WaitTimeout(reason, timeout)
             self.sleep(min(self.timing.poll, left))
 
@@ -300,7 +307,7 @@ class ClusterExecutor(Door, ABC):
         return self._read_objects(whole=True)
 
     def _read_objects(self, *, whole: bool) -> Look:
-        """The objects as they are now; unless ``whole``, without nodes that lack the label, and pods of DaemonSets."""
+        """Read the current objects. If ``whole`` is false, omit unlabeled nodes and DaemonSet pods."""
         found: list[tuple[Workload, str]] = []
         central: Object | None = None
         for kind in ("Deployment", "DaemonSet"):
@@ -319,7 +326,8 @@ class ClusterExecutor(Door, ABC):
         own = [item for item, pod in pods if pod.app == CENTRAL]
         held = kube_objects.held_back(central, own, FIELD_MANAGER) if central is not None else ()
         ours = next((w for w, _ in found if w.name == CENTRAL and w.min_ready_seconds == BRAKE), None)
-        # Admission may change any field of a pod: a difference counts only if the Deployment, too, counts fewer pods.
+        # Admission webhooks can change any pod field. A pod that differs from the template is therefore marked as
+        # outdated only if the Deployment's status also reports fewer updated pods.
         if (
             central
             and ours
@@ -334,8 +342,10 @@ class ClusterExecutor(Door, ABC):
         )
 
     def _values(self, kind: str, make: Callable[..., V], *rest: object, labels: str = "") -> list[tuple[Object, V]]:
-        """All objects of a kind, each with what ``make`` makes of it: the same value as before as long as the object is
-        the same one."""
+        """List the objects of a kind, each paired with the result of ``make(item, *rest)``.
+
+        Results are cached while the object's identity and ``rest`` stay the same.
+        """
         items = self.objects.list(kind, "" if kind == "Node" else self.installation.namespace, labels)
         before, made = self._made.get(kind, ((), []))
         if before != rest:
@@ -347,7 +357,7 @@ class ClusterExecutor(Door, ABC):
         return made
 
     def _central(self, pods: Iterable[Object]) -> dict[str, Object]:
-        """The pod of ovn-central on each node where its container runs; of two, the one that is not being deleted."""
+        """Return each node's running ovn-central pod. If a node has two, prefer the pod that is not terminating."""
         found: dict[str, Object] = {}
         for item in pods:
             meta, node = item["metadata"], item["spec"].get("nodeName")
@@ -411,7 +421,7 @@ class ClusterExecutor(Door, ABC):
         self._set(workload, paused=False)
 
     def _set(self, workload: str, **fields: Any) -> None:
-        """Set fields of a Deployment's spec. The API server leaves out fields that are 0 or false."""
+        """Set fields of a Deployment's spec. A missing field equals 0 or false, because the API server omits those."""
 
         def patch(item: Object) -> Object | None:
             same = all((item["spec"].get(key) or 0) == value for key, value in fields.items())
@@ -442,18 +452,22 @@ class ClusterExecutor(Door, ABC):
         found = self.objects.list("Pod", self.installation.namespace, f"app={app}")
         names = tuple(item["metadata"]["name"] for item in found)
         for name in names:
-            self._changes.delete("Pod", name, missing_ok=True)  # a rollout may have replaced it since the list
+            # A rollout may have replaced the pod since it was listed.
+            self._changes.delete("Pod", name, missing_ok=True)
         return names
 
 
 def _manifest_kind(kind: str) -> str:
-    """The kind as a manifest has it, also of ``deployment`` or ``ds``, as kubectl takes them."""
+    """Convert a kubectl resource name, such as ``deployment`` or ``ds``, to the kind used in manifests."""
     return "DaemonSet" if kind.lower() in ("daemonset", "daemonsets", "ds") else "Deployment"
 
 
 def _workload(item: Object, kind: str, central: str) -> tuple[Workload, str] | None:
-    """ovn-central, kube-ovn-monitor, or something that has OVN_DB_IPS, with the container whose environment counts;
-    None for any other workload. ``central`` is ovn-central's container."""
+    """Return the parsed workload and the name of its relevant container, or None for an unrelated workload.
+
+    The relevant workloads are ovn-central, kube-ovn-monitor, and any workload that sets OVN_DB_IPS. ``central`` is the
+    name of ovn-central's container.
+    """
     name, template = item["metadata"]["name"], item["spec"]["template"]["spec"]
     if kind == "Deployment" and name == CENTRAL:
         return kube_objects.workload(kind, item, central), central

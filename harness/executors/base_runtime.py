@@ -1,8 +1,7 @@
-"""The nodes of a lab below a modelled Kubernetes: machines, ovn-central's containers on them, and which node reaches
-which.
+"""Base classes for the machines, ovn-central containers and network that run under the simulated Kubernetes.
 
-``sim`` and ``ovsdb`` add files, servers and links, which one of them simulates. Where there are threads, all of this is
-called with the clock's lock held.
+The ``sim`` backend adds simulated files, servers and links, and the ``ovsdb`` backend adds real ones. In a backend that
+uses threads, callers must hold the clock's lock.
 """
 
 from __future__ import annotations
@@ -25,23 +24,24 @@ from harness.cluster.faults import LATENT, NETWORK, PROPERTIES, STARTS_LATE, Fau
 from harness.errors import BadInput
 
 KILLED = 137
-"""Exit code of a container that died of SIGKILL."""
+"""The exit code of a container that was killed by SIGKILL."""
 
 CLIENT = "client"
-"""The name of the host outside of all nodes, where clients run."""
+"""The name of the host that runs the clients. It is not a node."""
 
 Answer = Callable[[object], None]
 
 Pair = tuple[str, str]
-"""(sender, receiver): names of nodes, or :data:`CLIENT`."""
+"""A (sender, receiver) pair. Each element is a node name or :data:`CLIENT`."""
 
 
 class BaseMachine(ABC):
-    """A node named ``name`` at ``address``, and its database directory.
+    """A node and its database directory.
 
-    Faults of the node, besides faults of its disk: its containers start ``late`` cluster seconds later; its readiness
-    probe always gives the answer ``says``. Late starts and false answers are counted. ``first_ids``: how the first ids
-    begin that it makes, as in :meth:`harness.cluster.spec.ClusterSpec.first_ids`.
+    Attributes:
+        late: The injected delay of container starts, in cluster seconds. ``late_starts`` counts the delayed starts.
+        says: The forced result of the readiness probe, or None. ``lies`` counts the false results.
+        first_ids: Prefixes for the first IDs generated here. See :meth:`harness.cluster.spec.ClusterSpec.first_ids`.
     """
 
     def __init__(self, name: str, address: str) -> None:
@@ -57,55 +57,60 @@ class BaseMachine(ABC):
         return raft_address(self.address, database.raft_port)
 
     def made_id(self, what: str, fresh: str) -> str:
-        """``fresh``, a new id of what is ``nb server``, or so; the first one begins as somebody wants."""
+        """Return the new ID ``fresh``, with the configured prefix if it is the first ID of its kind.
+
+        ``what`` names the kind of ID, for example ``nb server``.
+        """
         begins = self.first_ids.pop(what, "")
         return begins + fresh[len(begins) :]
 
     @abstractmethod
     def file_names(self) -> tuple[str, ...]:
-        """What ``ls`` shows of the directory."""
+        """Return the names of the files in the database directory."""
 
     @abstractmethod
     def wipe(self, names: tuple[str, ...] = ()) -> bool:
-        """``rm -rf`` of the directory's content, or of the files ``names`` in it; returns whether there was anything. A
-        running server keeps its open file, and nothing it writes is found again."""
+        """Delete the files ``names``, or all files by default, and return whether any existed.
+
+        A running server keeps writing to its unlinked file, so those writes are lost when it exits.
+        """
 
     @abstractmethod
     def set_aside(self, names: tuple[str, ...]) -> list[str]:
-        """Rename these files, even while a server uses them; returns their new names."""
+        """Rename the given files, even if a server has them open, and return their new names."""
 
     @abstractmethod
     def damage(self, database: Database) -> bool:
-        """Overwrite the file with garbage; returns whether there was one."""
+        """Overwrite the database file with garbage, and return whether the file existed."""
 
     @abstractmethod
     def keep_copy(self) -> bool:
-        """``cp -a`` of the directory; returns whether there was anything in it."""
+        """Save a copy of the database directory, and return whether it contained any files."""
 
     @abstractmethod
     def differs_from_copy(self) -> bool:
-        """Whether there is a copy that differs from the directory."""
+        """Return whether a saved copy exists and differs from the directory."""
 
     @abstractmethod
     def put_back(self) -> None:
-        """Replace the directory's content by the copy."""
+        """Replace the directory's contents with the saved copy."""
 
     @abstractmethod
     def hamper(self, kind: FaultKind) -> bool:
-        """Make the disk full, slow or forgetful, in addition to what it is; returns whether that is new."""
+        """Add a disk fault (full, slow, or ignoring syncs), and return whether it was not already active."""
 
     @abstractmethod
     def lose_power(self) -> None:
-        """All servers have ended, and what was not synced is lost."""
+        """Discard unsynced writes after a power failure. All servers must already have exited."""
 
     def mend(self) -> bool:
-        """End all faults of disk, starts and probes; returns whether there were any."""
+        """Clear all disk, startup and probe faults, and return whether any were active."""
         was = self.late > 0 or self.says is not None
         self.late, self.says = 0.0, None
         return was
 
     def felt(self, kind: FaultKind) -> int:
-        """How often a latent fault of this machine has had an effect."""
+        """Return how many times a latent fault has taken effect on this machine."""
         return self.late_starts if kind is FaultKind.SLOW_START else self.lies
 
 
@@ -113,7 +118,7 @@ M = TypeVar("M", bound=BaseMachine)
 
 
 class BaseContainer(ABC, Generic[M]):
-    """One run of an ovn-central container: its start script, and the processes that this starts."""
+    """One run of an ovn-central container, consisting of its start script and the processes that the script starts."""
 
     def __init__(
         self, machine: M, pod: Pod, profile: KubeOvnProfile, clock: Clock, exited: Callable[[int], None]
@@ -121,45 +126,47 @@ class BaseContainer(ABC, Generic[M]):
         self.machine = machine
         self.pod = pod
         self.over = False
-        """Whether it was killed or has ended."""
+        """Whether the container has exited or was killed."""
         self.printed: list[str] = []
-        """What its start script has said."""
+        """The output lines of the start script."""
         self._profile = profile
         self._clock = clock
         self._exited = exited
         self._runner = ScriptRunner(clock, start_script(container_env(pod), profile), self._perform, self.crash)
 
     def kill(self) -> None:
-        """Kill PID 1 and everything that the script had started."""
+        """Kill PID 1 and all processes that the start script started, without notifying the kubelet."""
         self.over = True
         self._runner.stop()
         self._kill_processes()
 
     def crash(self, code: int = KILLED) -> None:
-        """PID 1 is killed from outside, or ends with ``code``: the kubelet sees the container end."""
+        """Kill the container, and report its exit with ``code`` to the kubelet."""
         self.kill()
         self._exited(code)
 
     def stop(self) -> None:
-        """Ask PID 1 to end. The start script's trap turns the exit code into 0."""
+        """Simulate a graceful stop of PID 1. The start script's trap changes the exit code to 0."""
         self.crash(0)
 
     @abstractmethod
     def pause(self, stop: bool) -> bool:
-        """SIGSTOP or SIGCONT to its servers; returns whether anything was changed."""
+        """Send SIGSTOP (if ``stop`` is true) or SIGCONT to the servers, and return whether their state changed."""
 
     @abstractmethod
     def peers(self, database: Database) -> Peers:
-        """The servers at the other addresses of NODE_IPS, as this node sees them."""
+        """Query the servers at the other addresses in NODE_IPS from this node."""
 
     @abstractmethod
     def save_headers(self) -> None:
-        """Save the raft header of each server that has joined, so that its id outlives its file, as ``ovsdb-tool
-        db-raft-header`` of Kube-OVN's patched OVS does."""
+        """Save the Raft header of each server that has joined, so that its ID survives the loss of its database file.
+
+        This models ``ovsdb-tool db-raft-header`` in Kube-OVN's patched OVS.
+        """
 
     @abstractmethod
     def _perform(self, request: script.Request, answer: Answer) -> None:
-        """Do what the start script asks for, and ``answer`` now or later."""
+        """Execute a request from the start script, and pass the result to ``answer``, possibly asynchronously."""
 
     @abstractmethod
     def _kill_processes(self) -> None: ...
@@ -169,10 +176,12 @@ C = TypeVar("C", bound=BaseContainer[Any])
 
 
 class BaseRuntime(ABC, Generic[M, C]):
-    """The container runtime of all nodes (:class:`fake_kube.runtime.Runtime`), and the links between them.
+    """The container runtime for all nodes (:class:`fake_kube.runtime.Runtime`), and the network between them.
 
-    ``hosts`` are the nodes by name, ``containers`` ovn-central's containers by pod. ``told``: when containers did
-    something by themselves that a view does not explain, and what.
+    Attributes:
+        hosts: The machines, by node name.
+        containers: The ovn-central containers, by pod name.
+        told: The time and description of each container action that a cluster view would not explain.
     """
 
     def __init__(self, profile: KubeOvnProfile, clock: Clock) -> None:
@@ -192,7 +201,7 @@ class BaseRuntime(ABC, Generic[M, C]):
         return self.hosts.get(name)
 
     def need(self, name: str) -> M:
-        """Raises :class:`BadInput` if there is no such node."""
+        """Return the machine called ``name``. Raises :class:`BadInput` if there is no such node."""
         machine = self.hosts.get(name)
         if machine is None:
             raise BadInput(f"there is no node {name}", todo=f"one of: {', '.join(self.hosts)}")
@@ -206,12 +215,12 @@ class BaseRuntime(ABC, Generic[M, C]):
         return machine
 
     def readdress(self, machine: M, address: str) -> None:
-        """The machine, which has no power now, will be at another address; its files know nothing of that."""
+        """Change the address of a powered-off machine. Its database files still contain the old address."""
         del self._by_address[machine.address]
         machine.address = address
         self._by_address[address] = machine
 
-    # -- as the kubelet uses it -----------------------------------------------------------------------------------
+    # -- Interface for the kubelet -------------------------------------------------------------------------------------
 
     def start(self, pod: Pod, exited: Callable[[int], None]) -> None:
         if pod.app != CENTRAL:
@@ -241,7 +250,7 @@ class BaseRuntime(ABC, Generic[M, C]):
 
     @abstractmethod
     def _container(self, machine: M, pod: Pod, exited: Callable[[int], None]) -> C:
-        """A new one, whose start script begins to run."""
+        """Create a container and run its start script."""
 
     def kill(self, pod: Pod) -> None:
         late = self._late.pop(pod.name, None)
@@ -258,7 +267,8 @@ class BaseRuntime(ABC, Generic[M, C]):
         container = self._alive(pod)
         probe = pod.template.readiness if kind is ProbeKind.READINESS else pod.template.liveness
         if pod.name in self._late or container is None or probe is None:
-            done(pod.name in self._late and kind is ProbeKind.LIVENESS)  # what has not begun is not killed
+            # A container with a delayed start passes liveness probes, so that the kubelet does not kill it.
+            done(pod.name in self._late and kind is ProbeKind.LIVENESS)
             return False
         machine = container.machine
 
@@ -274,12 +284,12 @@ class BaseRuntime(ABC, Generic[M, C]):
 
     @abstractmethod
     def _examine(self, container: C, kind: ProbeKind, patience: float, done: Callable[[bool], None]) -> None:
-        """Run ovn-healthcheck.sh, which may take ``patience`` cluster seconds."""
+        """Run ovn-healthcheck.sh with a timeout of ``patience`` cluster seconds."""
 
     # -- leader checker -------------------------------------------------------------------------------------------
 
     def hooks(self) -> Hooks:
-        """What the leader checkers of some releases do besides setting labels."""
+        """Return hooks for the actions that some releases' leader checkers perform in addition to setting labels."""
         return Hooks(
             ask_peers=self._ask_peers,
             destroy=self._destroy,
@@ -293,7 +303,7 @@ class BaseRuntime(ABC, Generic[M, C]):
 
     @abstractmethod
     def _ask(self, question: Callable[[], Any], done: Callable[[Any], None]) -> None:
-        """Ask servers, and call ``done`` with the answer, now or later."""
+        """Run the server query ``question``, and pass its result to ``done``, possibly asynchronously."""
 
     def _ask_peers(self, pod: Pod, db: str, done: Callable[[Peers], None]) -> None:
         container = self._alive(pod)
@@ -311,7 +321,7 @@ class BaseRuntime(ABC, Generic[M, C]):
         container = self._alive(pod)
         if container is not None:
             self._tell(f"{container.machine.name}: the leader checker ends its pod: {reason}")
-            container.crash(0)  # the start script's trap turns every exit code into 0
+            container.crash(0)  # The start script's trap changes every exit code to 0.
 
     def _write_headers(self, pod: Pod) -> None:
         container = self._alive(pod)
@@ -321,14 +331,14 @@ class BaseRuntime(ABC, Generic[M, C]):
     def _tell(self, words: str) -> None:
         self.told.append((self._clock.now(), words))
 
-    # -- what goes wrong with containers --------------------------------------------------------------------------
+    # -- Container and node faults -------------------------------------------------------------------------------------
 
     def container_on(self, machine: M) -> C | None:
-        """The living ovn-central container of a machine."""
+        """Return the running ovn-central container on ``machine``, or None."""
         return next((one for one in self.containers.values() if one.machine is machine and not one.over), None)
 
     def put_back(self, machine: M) -> bool:
-        """Kill the servers, and put back the copy of their files before the kubelet restarts them."""
+        """Kill the servers, and restore the saved copy of their files before the kubelet restarts them."""
         if not machine.powered or not machine.differs_from_copy():
             return False
         container = self.container_on(machine)
@@ -340,7 +350,7 @@ class BaseRuntime(ABC, Generic[M, C]):
         return True
 
     def power_off(self, machine: M) -> bool:
-        """The node loses power. Its link goes first, so that no peer notices its processes end."""
+        """Power off a node. Disconnect it first, so that its peers do not see the connections close."""
         if not machine.powered:
             return False
         machine.powered = False
@@ -361,40 +371,44 @@ class BaseRuntime(ABC, Generic[M, C]):
 
     @abstractmethod
     def plug(self, machine: M, up: bool) -> None:
-        """Connect a node to the network, or silently cut it off."""
+        """Connect a node to the network, or disconnect it without notifying its peers."""
 
     @abstractmethod
     def cut(self, pairs: Iterable[Pair], port: int | None = None) -> bool:
-        """Drop what each sender sends to its receiver, or only what connections with ``port`` carry; returns whether
-        that is new."""
+        """Drop traffic from each sender to its receiver, and return whether anything changed.
+
+        If ``port`` is given, only connections that use this port are affected.
+        """
 
     @abstractmethod
     def rejoin(self, pairs: Iterable[Pair]) -> None:
-        """End the cuts of these pairs, where there are any."""
+        """Remove any partitions between the given pairs."""
 
     @abstractmethod
     def worsen(self, machine: M, kind: FaultKind) -> bool:
-        """Make the raft connections of a machine slow, lossy or uneven; returns whether that is new."""
+        """Add delay, loss or reordering to a machine's Raft connections, and return whether anything changed."""
 
     @abstractmethod
     def heal(self) -> bool:
-        """End all cuts, delays and losses; returns whether there were any."""
+        """Clear all network faults, and return whether any were active."""
 
     @abstractmethod
     def late_messages(self) -> int:
-        """How many were so far, or lost, by :meth:`worsen`."""
+        """Return the number of messages that :meth:`worsen` has delayed or dropped so far."""
 
 
 class MachineFaults:
-    """Can inject every kind of :class:`harness.cluster.faults.FaultKind`."""
+    """A fault injector that supports every :class:`harness.cluster.faults.FaultKind`."""
 
     def __init__(self, machines: BaseRuntime[Any, Any], kube: Cluster) -> None:
         self._machines = machines
         self._kube = kube
 
     def do(self, fault: Fault, machines: Sequence[BaseMachine]) -> bool:
-        """Inject ``fault``; returns whether it changed anything. Raises :class:`BadInput` for a bridge that does not
-        have two ends."""
+        """Inject ``fault``, and return whether it changed anything.
+
+        Raises :class:`BadInput` if a bridge fault does not name exactly two nodes.
+        """
         nodes, runtime = fault.nodes, self._machines
         others = [machine.name for machine in runtime if machine.name not in nodes]
         match fault.kind:
@@ -405,7 +419,8 @@ class MachineFaults:
                 if fault.kind is FaultKind.PARTITION:
                     pairs += [(b, a) for a, b in pairs]
                 changed = runtime.cut(pairs)
-                runtime.rejoin([(a, b) for a in nodes for b in nodes])  # they are on one side of the cut
+                # These nodes are on the same side of the partition.
+                runtime.rejoin([(a, b) for a in nodes for b in nodes])
                 return changed
             case FaultKind.NB_CUT | FaultKind.SB_CUT:
                 (database,) = PROPERTIES[fault.kind].cuts
@@ -450,14 +465,16 @@ class MachineFaults:
         raise NotImplementedError(f"{kind.value} on a machine")
 
     def felt(self, kind: FaultKind, machine: BaseMachine) -> int:
-        """How often a fault of :data:`harness.cluster.faults.LATENT` has had an effect."""
+        """Return how many times a fault in :data:`harness.cluster.faults.LATENT` has taken effect."""
         assert kind in LATENT, "others say at once whether they changed anything"
         return self._machines.late_messages() if kind in NETWORK else machine.felt(kind)
 
 
 def _hurt_container(kind: FaultKind, container: BaseContainer[Any]) -> bool:
-    """Kill the container, as the kernel does when a node runs out of memory, or ask it to end, and the kubelet restarts
-    it; or stop its servers, or let them go on."""
+    """Pause, resume, kill or gracefully stop a container, and return whether anything changed.
+
+    A kill resembles the kernel's OOM killer. The kubelet restarts a container that was killed or stopped.
+    """
     if kind in (FaultKind.PAUSE, FaultKind.RESUME):
         return container.pause(kind is FaultKind.PAUSE)
     (container.crash if kind is FaultKind.CRASH else container.stop)()

@@ -1,4 +1,4 @@
-"""What the executors ``sim`` and ``ovsdb`` have in common: both run their servers below a modelled Kubernetes."""
+"""Code shared by the ``sim`` and ``ovsdb`` executors, which both run their servers under a simulated Kubernetes."""
 
 from __future__ import annotations
 
@@ -30,8 +30,10 @@ R = TypeVar("R", bound=BaseRuntime[Any, Any])
 
 
 class LocalObjects:
-    """The objects of the modelled API server, without HTTP: see :class:`harness.executors.backend.Objects`. ``guard``
-    is held while ``store`` is read or changed."""
+    """An in-process implementation of :class:`harness.executors.backend.Objects` for the simulated API server.
+
+    Every access to ``store`` holds ``guard``.
+    """
 
     patience = 0.0
 
@@ -65,7 +67,7 @@ class LocalObjects:
 
 
 class FakeKubernetes(ClusterExecutor, Generic[R]):
-    """The objects of a ``fake_kube`` cluster, and what does not depend on the servers. Subclasses add these."""
+    """The base class for executors that use a ``fake_kube`` cluster. Subclasses add the database servers."""
 
     _client: Client
 
@@ -86,16 +88,16 @@ class FakeKubernetes(ClusterExecutor, Generic[R]):
         self._fired: list[tuple[float, Fault, bool]] = []
 
     def guard(self) -> AbstractContextManager[object]:
-        """Held while objects are read or changed; a backend with threads puts its lock here."""
+        """Return the context manager that protects object access. A backend with threads returns its lock."""
         return nullcontext()
 
     def may_change(self) -> None:
-        """A lab is its maker's."""
+        """Allow all changes, because a lab belongs to the process that created it."""
 
-    # -- making the cluster -------------------------------------------------------------------------------------
+    # -- cluster creation ----------------------------------------------------------------------------------------------
 
     def _install(self, profile: KubeOvnProfile, addresses: Sequence[str]) -> None:
-        """Add the nodes, which have these addresses, and what Kube-OVN installs."""
+        """Add the nodes with the given addresses, and install Kube-OVN's workloads."""
         self.kube.use_namespace(self.spec.namespace)
         names, members = self.spec.node_names(), self.spec.members
         key, value = self.label
@@ -126,7 +128,7 @@ class FakeKubernetes(ClusterExecutor, Generic[R]):
         return self._clock_now() - self._origin
 
     def _count_from(self, at: float) -> None:
-        """Let :meth:`now` be 0 at this moment of the cluster's clock."""
+        """Set the origin of :meth:`now` to the time ``at`` on the cluster's clock."""
         self._origin = at
         self.began = ZERO.timestamp() + at
 
@@ -141,7 +143,7 @@ class FakeKubernetes(ClusterExecutor, Generic[R]):
     # -- act ----------------------------------------------------------------------------------------------------
 
     def reset_agents(self) -> Reply:
-        return Reply(0, "")  # no ovn-controller runs here
+        return Reply(0, "")  # These backends do not run ovn-controller.
 
     def remove_directory(self, node: str, names: tuple[str, ...] = ()) -> Reply:
         def wipe(machine: BaseMachine) -> Reply:
@@ -166,7 +168,7 @@ class FakeKubernetes(ClusterExecutor, Generic[R]):
         )
 
     def readdress(self, node: str, address: str) -> None:
-        """The node restarts with another address."""
+        """Restart a node with a different address."""
         self.inject(Fault(FaultKind.NODE_DOWN, (node,)))
         with self.guard():
             self.machines.readdress(self._machine(node), address)
@@ -198,14 +200,17 @@ class FakeKubernetes(ClusterExecutor, Generic[R]):
             return sum(self._faults.felt(fault.kind, self._machine(node)) for node in fault.nodes)
 
     def told(self) -> tuple[tuple[float, str], ...]:
-        """What containers did by themselves and a view does not show: (cluster seconds, words)."""
+        """Return the container actions that a cluster view does not show, as (cluster seconds, description)."""
         return tuple((at - self._origin, words) for at, words in self.machines.told)
 
     def client(self) -> Client:
         return self._client
 
     def _listed(self, database: Database) -> tuple[str, ...]:
-        """The addresses that clients of ``database`` use now. Clients in other clusters are told of each change."""
+        """Return the addresses that clients of ``database`` currently use.
+
+        If the clients run in another cluster, they are assumed to follow every change of NODE_IPS.
+        """
         kind, name = ("Deployment", CONTROLLER) if database is Database.NB else ("DaemonSet", OVS)
         with self.guard():
             if not self.spec.clients:
@@ -226,7 +231,7 @@ class FakeKubernetes(ClusterExecutor, Generic[R]):
         return NodeFiles(node, machine.file_names(), tuple(self._copies(machine)))
 
     def _copies(self, machine: Any) -> Iterator[DatabaseCopy]:
-        """What is in the files of servers without a leader, and of servers that do not run."""
+        """Yield the state of the database files whose server has no leader or is not running."""
         raise NotImplementedError
 
     def _look(self) -> Look:
@@ -238,8 +243,10 @@ class FakeKubernetes(ClusterExecutor, Generic[R]):
 
 
 def running_env(kube: Cluster, kind: str, name: str) -> dict[str, str]:
-    """The environment that the Ready pods of a workload see now; with none Ready, what a new pod would get. It is
-    empty if somebody has deleted the workload."""
+    """Return the environment of a workload's first Ready pod, or that of its template if no pod is Ready.
+
+    The result is empty if the workload was deleted.
+    """
     workload = (kube.deployments if kind == "Deployment" else kube.daemonsets).get(name)
     ready = (pod for pod in kube.pods.values() if pod.controller == name and pod.ready and not pod.terminating)
     return dict(next(ready, workload).env) if workload is not None else {}

@@ -1,7 +1,7 @@
-"""The backend ``kind``: real ovn-central pods in a kind cluster of our own, in which faults can be injected.
+"""The ``kind`` executor, which runs real ovn-central pods in a dedicated kind cluster and can inject faults.
 
-``ci/lab.sh`` makes the cluster and installs ovn-central; each new executor installs ovn-central anew. The cluster
-outlives executors: pytest-kind's fixture in the checkout's ``conftest.py``, or ``ci/lab.sh down``, removes it.
+``ci/lab.sh`` creates the cluster, and each new executor reinstalls ovn-central. The cluster outlives the executors. It
+is deleted by the ``kind_cluster`` fixture in the checkout's ``conftest.py``, or by ``ci/lab.sh down``.
 """
 
 from __future__ import annotations
@@ -43,42 +43,44 @@ T = TypeVar("T")
 
 DEFAULT_NAME = "ovnswap-lab"
 INSTALL = "LAB_INSTALL"
-"""The variable that says how ovn-central gets into the cluster: ``lab`` or ``kube-ovn``; ``--ovn-install`` sets it."""
+"""The environment variable that selects how ovn-central is installed: ``lab`` or ``kube-ovn``. ``--ovn-install`` sets
+it.
+"""
 
 NODES = 4
-"""Three control planes and a worker: the most members and spare nodes that a spec may ask for."""
+"""The maximum number of members plus spares in a spec. The cluster has three control plane nodes and one worker."""
 
 BEGINS_WITHIN = 900
-"""Real seconds that making the cluster, if need be, and its ovn-central may take."""
+"""The timeout for creating the cluster, if necessary, and installing ovn-central, in real seconds."""
 
 ANSWERS_WITHIN = 2.0
-"""Seconds for a question to a server over the network."""
+"""The timeout for a network request to a server, in seconds."""
 
 LISTED_FOR = 1.0
-"""Seconds for which a pod's OVN_DB_IPS are not looked at again."""
+"""The cache lifetime of a client pod's OVN_DB_IPS, in seconds."""
 
 BEAT = 1.0
-"""Seconds between two measurements of how late this machine's own timers are."""
+"""The interval between measurements of this machine's timer latency, in seconds."""
 
 OVS_APP = "ovs"
 
 
 def name() -> str:
-    """The cluster's name: LAB_NAME, or the usual one."""
+    """Return the cluster name from LAB_NAME, or the default name."""
     return os.environ.get("LAB_NAME") or DEFAULT_NAME
 
 
 def directory() -> Path:
-    """Where ``ci/lab.sh`` keeps the cluster's kubeconfig: LAB_DIR, or in the checkout."""
+    """Return the directory in which ``ci/lab.sh`` stores the kubeconfig: LAB_DIR, or a directory in the checkout."""
     return Path(os.environ.get("LAB_DIR") or ROOT / ".make" / "lab" / name())
 
 
 def lab(command: str, spec: ClusterSpec | None = None) -> str:
-    """Run ``ci/lab.sh COMMAND`` for ``spec``; returns what it printed. Raises OvnswapError with its words."""
+    """Run ``ci/lab.sh COMMAND`` for ``spec`` and return its output. Raises OvnswapError if it fails or times out."""
     env = dict(os.environ, LAB_NAME=name(), LAB_DIR=str(directory()))
     if spec is not None:
         env["LAB_MEMBERS"], env["LAB_SPARES"] = str(spec.members), str(NODES - spec.members)
-        if env.get(INSTALL) != "kube-ovn":  # the chart brings its own release and placement
+        if env.get(INSTALL) != "kube-ovn":  # The chart determines the release and the placement.
             env["LAB_RELEASE"], env["LAB_PLACEMENT"] = spec.versions.kube_ovn, spec.placement
             if spec.version_compatibility:
                 env["LAB_VERSION_COMPATIBILITY"] = spec.version_compatibility
@@ -101,14 +103,17 @@ def lab(command: str, spec: ClusterSpec | None = None) -> str:
 
 
 def cluster(kubeconfig: Path, image: str | None, kind_path: Path, kubectl_path: Path) -> Any:
-    """pytest-kind's object for the lab's cluster; nothing is made yet. Raises ImportError if it is not installed."""
+    """Return pytest-kind's object for the lab cluster, without creating the cluster.
+
+    Raises ImportError if pytest-kind is not installed.
+    """
     from pytest_kind import KindCluster
 
     return KindCluster(name(), kubeconfig, image=image, kind_path=kind_path, kubectl_path=kubectl_path)
 
 
 def unsuitable(spec: ClusterSpec) -> str | None:
-    """Why the cluster can't have this shape; None if it can."""
+    """Return the reason why the kind cluster cannot provide ``spec``, or None if it can."""
     if spec.members + spec.spares > NODES:
         return f"the kind cluster has {NODES} nodes, not {spec.members + spec.spares}"
     if os.environ.get(INSTALL) == "kube-ovn" and spec.placement == "affinity":
@@ -119,9 +124,9 @@ def unsuitable(spec: ClusterSpec) -> str | None:
 
 
 def tls() -> ssl.SSLContext | None:
-    """How a client identifies itself to the lab's servers if ``LAB_SSL=1`` makes them speak TLS; None otherwise.
+    """Return the client TLS context if the lab was created with ``LAB_SSL=1``, or None otherwise.
 
-    OVSDB checks who signed a certificate, not the name in it.
+    Host name checks are disabled, because OVSDB verifies only the certificate's issuer.
     """
     keys = directory() / "tls"
     if not (keys / "cert").exists():
@@ -134,16 +139,20 @@ def tls() -> ssl.SSLContext | None:
 
 
 class KindExecutor(KubernetesExecutor):
-    """A kind cluster with a new ovn-central. Faults are injected by Docker and nft; cluster seconds are real
-    seconds."""
+    """An executor for a kind cluster with a freshly installed ovn-central.
+
+    Faults are injected with Docker and nft. One cluster second is one real second.
+    """
 
     name = "kind"
 
     def __init__(self, spec: ClusterSpec, *, keep: bool = False, anew: bool = True) -> None:
-        """Raises :class:`BadInput` for a spec that does not fit, OvnswapError if the cluster does not form.
+        """Install ovn-central, connect to the cluster, and acquire the lock.
 
-        ``keep`` changes nothing, as the cluster stays until ``ci/lab.sh down``. With ``anew=False`` an ovn-central that
-        is there and in order is used as it is, for tests that leave no trace.
+        ``keep`` has no effect, because the cluster remains until ``ci/lab.sh down``. With ``anew=False``, an existing
+        healthy ovn-central is reused, which suits tests that leave the cluster unchanged.
+
+        Raises :class:`BadInput` if the spec is unsupported, and OvnswapError if the cluster does not form.
         """
         reason = unsuitable(spec)
         if reason is not None:
@@ -173,14 +182,14 @@ class KindExecutor(KubernetesExecutor):
         self._known: dict[Database, tuple[float, tuple[str, ...]]] = {}
         self.acquire(f"lab-{os.getpid()}-{time.time_ns() % 10**9}")
 
-    # -- for a command that works on this cluster from outside ------------------------------------------------------
+    # -- support for external commands that use this cluster -----------------------------------------------------------
 
     def step_aside(self) -> None:
-        """Release the lock, so that another run may work here. After that this object only injects faults."""
+        """Release the lock so that another run can change the cluster. Afterwards, use this object only for faults."""
         super().close()
 
     def named(self, kubeconfig: Path | None = None) -> dict[str, str]:
-        """The environment variables with which ``ovnswap`` reaches this cluster as the backend ``kube``."""
+        """Return the environment variables that let ``ovnswap`` reach this cluster through the ``kube`` backend."""
         connection = self.api.connection
         return {
             "OVNSWAP_BACKEND": "kube",
@@ -189,7 +198,7 @@ class KindExecutor(KubernetesExecutor):
             "OVNSWAP_ALLOW_CLUSTER": self.installation.uid,
         }
 
-    # -- what the interface asks besides --------------------------------------------------------------------------
+    # -- remaining executor methods ------------------------------------------------------------------------------------
 
     @property
     def capabilities(self) -> frozenset[Capability]:
@@ -201,7 +210,7 @@ class KindExecutor(KubernetesExecutor):
 
     @property
     def timing(self) -> Timing:
-        # If our own timers are late, so are the servers', and so are their votes and answers.
+        # The servers share this machine, so late timers here mean that their votes and responses are late too.
         usual = super().timing
         return Timing(election=usual.election + 2 * self._clock.latest, restart=usual.restart, poll=1.0)
 
@@ -216,7 +225,7 @@ class KindExecutor(KubernetesExecutor):
         return super().wait(checked, timeout, reason)
 
     def raft_events(self) -> tuple[RaftEvent, ...]:
-        """Empty: the files are on other machines, and open in an ovsdb-server."""
+        """Return no events, because the database files are on other machines and in use by ovsdb-server."""
         return ()
 
     def rows(self, database: Database, node: str) -> frozenset[str] | None:
@@ -226,7 +235,7 @@ class KindExecutor(KubernetesExecutor):
         return all_markers(connect, database, ANSWERS_WITHIN)
 
     def _written(self) -> int:
-        """The highest number of a row that an earlier client has left in nb."""
+        """Return the highest row number that an earlier client wrote to nb."""
         held = [self.rows(Database.NB, node.name) or frozenset() for node in self.view().labelled()]
         return max((int(row.removeprefix("m")) for rows in held for row in rows), default=0)
 
@@ -245,12 +254,12 @@ class KindExecutor(KubernetesExecutor):
         return self._client
 
     def _new_socket(self) -> socket.socket:
-        """One that reaches the servers over Docker's bridge."""
+        """Create a socket that reaches the servers over Docker's bridge network, with TLS if the lab uses it."""
         plain = socket.socket(self._family, socket.SOCK_STREAM)
         return plain if self._tls is None else self._tls.wrap_socket(plain)
 
     def _listed(self, database: Database) -> tuple[str, ...]:
-        """Addresses that running clients of ``database`` use: of a kube-ovn-controller or an ovs-ovn pod."""
+        """Return the addresses that a running client of ``database`` uses: kube-ovn-controller or ovs-ovn."""
         looked, known = self._known.get(database, (-LISTED_FOR, ()))
         if self.now() - looked < LISTED_FOR:
             return known
@@ -258,7 +267,7 @@ class KindExecutor(KubernetesExecutor):
         try:
             pods = self._pods(f"app={app}")
         except OvnswapError:
-            return known  # running pods keep the environment that they were started with
+            return known  # Running pods keep the environment that they started with.
         for item in pods:
             container = item["spec"]["containers"][0]
             if kube_objects.running(item, container["name"]) and not item["metadata"].get("deletionTimestamp"):
@@ -297,10 +306,10 @@ class KindExecutor(KubernetesExecutor):
         place = self._place(node)
         return place is not None and pod_exec.run(self.api, place, ["sh", "-c", script], 10.0).ok
 
-    # -- the end ----------------------------------------------------------------------------------------------------
+    # -- cleanup -------------------------------------------------------------------------------------------------------
 
     def where(self) -> Path:
-        """The directory with the cluster's kubeconfig."""
+        """Return the directory that contains the cluster's kubeconfig."""
         return directory()
 
     def close(self) -> None:

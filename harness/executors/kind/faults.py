@@ -1,5 +1,7 @@
-"""Injects faults into the nodes of a kind cluster: by Docker for machines, nft for links, and commands in nodes for the
-rest."""
+"""Inject faults into the nodes of a kind cluster.
+
+Machine faults use Docker, network faults use nft, and all other faults run commands on the nodes or in the pods.
+"""
 
 from __future__ import annotations
 
@@ -15,10 +17,10 @@ RAFT_PORTS = {
     kind: f"{{ {', '.join(str(database.raft_port) for database in PROPERTIES[kind].cuts)} }}"
     for kind in kinds(lambda fault: fault.cuts)
 }
-"""The set of ports that each fault of the network drops, as nft writes it."""
+"""The ports that each network fault blocks, in nft set syntax."""
 
 LOST = 20
-"""Of a hundred packets, how many a lossy link drops."""
+"""The percentage of packets that a lossy link drops."""
 
 TABLE = "inet ovnswap"
 _PACKETS = re.compile(r"packets (\d+)")
@@ -34,7 +36,7 @@ FAULTS = frozenset(
 )
 
 STOPPING = "/tmp/stopping"
-"""A file in the container, there while it has been asked to end. The next container does not have it."""
+"""A marker file that exists in a container while it is stopping. A restarted container does not have it."""
 
 KILL = "kill -9 $(pidof ovsdb-server ovn-northd)"
 
@@ -44,8 +46,13 @@ def docker(*command: str, stdin: str | None = None) -> subprocess.CompletedProce
 
 
 class KindFaults:
-    """``address(node)`` raises BadInput for a node that is not there; ``in_pod(node, script)`` runs a shell script in
-    the node's ovn-central container, and returns whether it could; ``directory`` is where nodes have the databases."""
+    """The fault injector for a kind cluster.
+
+    Args:
+        directory: The database directory on the nodes.
+        address: Returns a node's address, or raises BadInput for an unknown node.
+        in_pod: Runs a shell script in a node's ovn-central container, and returns whether it succeeded.
+    """
 
     def __init__(self, directory: str, address: Callable[[str], str], in_pod: Callable[[str, str], bool]) -> None:
         self._directory = directory
@@ -53,11 +60,13 @@ class KindFaults:
         self._in_pod = in_pod
         self._down: dict[str, None] = {}
         self._cut: dict[str, None] = {}
-        self._dropped: dict[str, int] = {}  # tables that this object has removed
+        self._dropped: dict[str, int] = {}  # Packet counts from the nft tables that were already deleted, by node.
 
     def do(self, fault: Fault) -> bool:
-        """Inject ``fault``; returns whether it changed anything. Raises :class:`BadInput` for a bridge that does not
-        have two ends."""
+        """Inject ``fault``, and return whether it changed anything.
+
+        Raises :class:`BadInput` if a bridge fault does not name exactly two nodes.
+        """
         if fault.kind is FaultKind.HEAL:
             return self._heal()
         if fault.kind is FaultKind.BRIDGE and len(fault.nodes) != 2:
@@ -69,11 +78,11 @@ class KindFaults:
         return any(changed)
 
     def felt(self, fault: Fault) -> int:
-        """Packets from and to the fault's nodes that were dropped."""
+        """Return the number of dropped packets to and from the fault's nodes."""
         return sum(self._dropped.get(node, 0) + self._counted(node) for node in fault.nodes)
 
     def mend(self, nodes: tuple[str, ...]) -> None:
-        """End everything that lasts."""
+        """Clear all network faults, and unpause or start the given nodes where necessary."""
         self._heal()
         for node in nodes:
             if _state(node) == "paused":
@@ -85,7 +94,7 @@ class KindFaults:
         at = self._directory
         match kind:
             case FaultKind.CRASH:
-                # Kill the servers and their monitors at once, then the start script, so that the container ends.
+                # Kill the servers and their monitors together. Then stop the start script, so that the container exits.
                 return self._in_pod(node, f"{KILL} && kill 1")
             case FaultKind.STOP:
                 return self._in_pod(node, f"[ ! -e {STOPPING} ] && touch {STOPPING} && kill 1")
@@ -102,24 +111,24 @@ class KindFaults:
             case FaultKind.WIPE:
                 return _on(node, f'[ -n "$(ls -A {at} 2>/dev/null)" ] && find {at} -mindepth 1 -delete')
             case FaultKind.NB_DAMAGED | FaultKind.SB_DAMAGED:
-                # Another file, as a server that has the old one open goes on writing to that.
+                # Create a new file, because a running server keeps writing to the file that it has open.
                 file = f"{at}/{DAMAGED[kind].file}"
                 return _on(node, f"[ -e {file} ] && rm {file} && head -c 4096 /dev/zero >{file}")
             case FaultKind.KEEP_COPY:
                 return _on(node, f"rm -rf {at}.copy && cp -a {at} {at}.copy")
             case FaultKind.STALE_DISK:
-                # The start script is killed when the copy is complete, so that nothing starts with half of it.
+                # Stop the start script only after the copy completes, so that no server starts from a partial copy.
                 script = f"[ -d {at}.copy ] && {KILL} && find {at} -mindepth 1 -delete && cp -a {at}.copy/. {at}/"
                 return _on(node, script) and self._in_pod(node, "kill 1")
             case _:
                 raise BadInput(f"{kind.value} is no fault of single nodes")
 
     def _cut_off(self, node: str, fault: Fault) -> bool:
-        """Drop raft's packets between this node and the nodes that the fault separates from it, all packets or some."""
+        """Drop all or some Raft packets between ``node`` and the nodes that the fault separates from it."""
         if node in self._cut:
             return False
         named = ", ".join(self._address(other) for other in fault.nodes if fault.kind is not FaultKind.BRIDGE)
-        apart = f"!= {{ {named} }}"  # all nodes that are not hit together with it
+        apart = f"!= {{ {named} }}"  # Match all nodes that the fault does not name.
         if fault.kind is FaultKind.BRIDGE:
             apart = next(self._address(other) for other in fault.nodes if other != node)
         lot = f"numgen random mod 100 < {LOST} " if fault.kind is FaultKind.LOSS else ""
