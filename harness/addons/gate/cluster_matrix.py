@@ -1,7 +1,7 @@
-"""The clusters on which a procedure must work: how many members, which part the node has, which releases run.
+"""The clusters on which the gate tests a procedure, by size, role of the target node and software versions.
 
-Not every release is combined with every size and part: each profile is a row, each value of a release is in some row,
-and the rows go through sizes and parts (all of them for the first row).
+The matrix is not a full cross product. The first version profile is combined with every size and role. Each other
+profile is combined with one role per size.
 """
 
 from __future__ import annotations
@@ -20,25 +20,32 @@ PROFILES: tuple[Versions, ...] = (
     Versions(kubernetes=(1, 20), kube_ovn="v1.15.9", ovs="3.5"),
     Versions(kubernetes=(1, 22), kube_ovn="v1.15.24", ovs="3.1"),
 )
-"""Rows of (Kubernetes, Kube-OVN, OVS): without and with pod-deletion-cost, without pre-vote, with an early and with a
-full one, and the start script and leader checker without saved headers, with them, with live cluster ids, and with the
-check that deletes databases."""
+"""Version profiles (Kubernetes, Kube-OVN, OVS) that cover the relevant differences in behavior.
+
+Kubernetes is tested with and without pod-deletion-cost, and OVS with no, early and full pre-vote support. The Kube-OVN
+start script and leader checker are tested without saved headers, with saved headers, with live cluster IDs, and with
+the check that deletes databases.
+"""
 IN_USE = (TODAY, EXAMPLE_VERSIONS, *PROFILES[2:])
-"""The same differences, beginning with the releases in use."""
+"""Profiles that cover the same differences, starting with the releases in current use."""
 
 FOLLOWER, LEADER, FIRST, FIRST_LEADS, NEW = "follower", "leader", "first", "first, leads", "newcomer"
 SIZES = {"remove": (3, 5), "replace": (3, 5), "add": (2, 4), "repair": (3, 5), "recover": (3,)}
-"""Members before: an addition ends with the sizes that the others begin with."""
+"""Initial member counts for each verb. An addition ends at the sizes that the other verbs start from."""
 SPARES = 1
 USUAL = ClusterSpec()
 
 
 @dataclass(frozen=True, slots=True)
 class ClusterVariant:
-    """``members`` before, the ``part`` of the node that it is about, and the releases. ``moved``: another member than
-    the first leads both databases. ``like``: the known failure whose situation it is.
+    """One cluster of the test matrix.
 
-    ``base``: a cluster with nodes is used as it is; without, it says how all of them are installed.
+    Attributes:
+        members: The initial number of members.
+        part: The role of the target node.
+        moved: Whether a member other than the first is the leader of both databases.
+        like: The name of the known failure that this cluster reproduces, if any.
+        base: The cluster to use if it has nodes. Otherwise, it only provides the installation settings.
     """
 
     members: int
@@ -65,8 +72,11 @@ class ClusterVariant:
 def cluster_variants(
     verb: str, sizes: Sequence[int] = (), profiles: Sequence[Versions] = PROFILES, base: ClusterSpec = USUAL
 ) -> list[ClusterVariant]:
-    """Every shape for ``verb``: all sizes and parts with the first profile, then each other one with one part of each
-    size in turn. ``base``: see :class:`ClusterVariant`."""
+    """Return the cluster variants for ``verb``.
+
+    The first profile gets every size and role. Each other profile gets one role per size, in rotation. See
+    :class:`ClusterVariant` for ``base``.
+    """
     parts = [(NEW, False), (NEW, True)] if verb == "add" else [(FOLLOWER, False), (LEADER, True), (FIRST, True)]
     parts += [] if verb == "add" else [(FIRST_LEADS, False)]
     chosen = (base.members,) if base.nodes else sizes or SIZES[verb]
@@ -78,7 +88,7 @@ def cluster_variants(
 
 
 def target(shape: ClusterVariant, view: ClusterView) -> str:
-    """The node with that part, in the cluster as it begins. Raises :class:`BadInput` if nobody has it."""
+    """Return the node that initially has the role ``shape.part``. Raise :class:`BadInput` if no node has it."""
     members = [node.name for node in view.labelled()]
     leaders = [pair[0] for database in DATABASES if (pair := view.leader(database)) is not None]
     match shape.part:
@@ -104,7 +114,7 @@ def as_installed(base: ClusterSpec, spec: ClusterSpec) -> ClusterSpec:
 
 
 def part(node: str, view: ClusterView) -> str:
-    """The part that the member ``node`` has there."""
+    """Return the role of the member ``node`` in ``view``."""
     leads = node in {pair[0] for database in DATABASES if (pair := view.leader(database)) is not None}
     if node == view.labelled()[0].name:
         return FIRST_LEADS if leads else FIRST

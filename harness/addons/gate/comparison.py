@@ -1,21 +1,24 @@
-"""Compares a procedure with the one that it replaces."""
+"""Compare a procedure with the baseline procedure that it replaces."""
 
 from __future__ import annotations
 
 from harness.addons.gate.result import Figures, GateResult
 
 SURVIVED_LESS = 1.0
-"""By how many points of percent the share of runs that end well may fall."""
+"""The allowed drop in the pass rate, in percentage points."""
 STALL_MORE = 12.0
-"""Cluster seconds by which the longest stall may grow: one election at its longest (twice T of 5 s, and 2 s)."""
+"""The allowed increase of the longest stall, in cluster seconds: one worst-case election (2 * T + 2 s, T = 5 s)."""
 AT_ZERO_MORE = 60.0
-"""Cluster seconds with no server to spare that may be added: about one pod's restart with its probes."""
+"""The allowed extra time without fault tolerance, in cluster seconds: about one pod restart, including its probes."""
 WITHOUT_MORE = 0.0
-"""Cluster seconds without a majority that may be added: none."""
+"""The allowed extra time without quorum, in cluster seconds."""
 
 
 def compared(new: GateResult, old: GateResult) -> GateResult:
-    """``new`` with a list of what is worse than in ``old``. Only clusters that both were tried on are compared."""
+    """Record the regressions against ``old`` in ``new``, and return ``new``.
+
+    Durations are compared only for clusters on which both procedures ran.
+    """
     new.base, new.base_figures = old.subject.label, old.figures
     mine, theirs, worse = new.figures, old.figures, list[str]()
     if mine.survived < theirs.survived - SURVIVED_LESS:
@@ -33,6 +36,8 @@ def compared(new: GateResult, old: GateResult) -> GateResult:
 
 
 def _tolerating_nothing(figures: Figures) -> dict[str, float]:
-    """Seconds with no server to spare on each cluster. Without a majority there is none to spare either, so a procedure
-    that never loses it is not worse than one that does."""
+    """Return the seconds during which each cluster could not tolerate a failure.
+
+    This includes time without quorum, so that keeping quorum never counts as a regression against losing it.
+    """
     return {shape: seconds + figures.without[shape] for shape, seconds in figures.at_zero.items()}

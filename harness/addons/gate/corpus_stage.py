@@ -1,8 +1,8 @@
-"""Tries the gated procedure in the situations of known failures.
+"""Test a procedure in the scenarios of known failures.
 
-An entry of :mod:`harness.rehearsal.corpus` has a cluster, faults at places, and a pace. Only these are taken: mistakes
-that an entry makes in a procedure are left out, as the candidate may have its own. The candidate is held to what the
-guarded procedure reaches, so only situations in which that one must end well are used.
+The cluster, faults and pace come from an entry of :mod:`harness.rehearsal.corpus`. Mutations in the entry are ignored,
+because the procedure under test may have bugs of its own. The guarded procedure is the reference, so only scenarios
+that it must pass are used.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ GOOD = {"done", "refused"}
 
 @dataclass(frozen=True, slots=True)
 class KnownScenario:
-    """A situation of the entry ``name``. ``tries`` are the entry's own runs there, the guarded procedure's first."""
+    """A scenario from the corpus entry ``name``. ``tries`` lists its runs, with the guarded procedure first."""
 
     name: str
     verb: str
@@ -38,14 +38,14 @@ class KnownScenario:
 
 
 def beside() -> Path | None:
-    """The corpus of the directory in which ovnswap runs, else the one that it comes with; None if there is neither."""
+    """Return the corpus in the current directory, or else the bundled one. Return None if neither exists."""
     own = Path("scenarios/corpus")
     found = own if own.is_dir() else shipped("scenarios/corpus")
     return found if found.is_dir() else None
 
 
 def read(directory: Path) -> tuple[Entry, ...]:
-    """Raises :class:`BadInput` for a directory that has no corpus, and naming the file in which something is wrong."""
+    """Load a corpus. Raise :class:`BadInput` if it is missing or empty, or if one of its files is invalid."""
     if not directory.is_dir():
         raise BadInput(f"--corpus {directory} is no directory", todo="name one of known failures, as scenarios/corpus")
     entries = corpus.load(directory)
@@ -55,7 +55,7 @@ def read(directory: Path) -> tuple[Entry, ...]:
 
 
 def known_scenarios(entries: Sequence[Entry], verb: str) -> list[KnownScenario]:
-    """The situations for ``verb`` in which the guarded procedure must end well, each once."""
+    """Return the distinct scenarios for ``verb`` that the guarded procedure must pass."""
     found: dict[tuple[Case, ...], KnownScenario] = {}
     for entry in entries:
         for replay in entry.replays:
@@ -73,10 +73,13 @@ def known_scenarios(entries: Sequence[Entry], verb: str) -> list[KnownScenario]:
 def cases(
     subject: Subject, known: Sequence[KnownScenario], profiles: Sequence[Versions]
 ) -> Iterator[tuple[ClusterVariant, Case]]:
-    """The subject in every situation that it fits, each run once. A release is taken from ``profiles`` where all of
-    them have the same."""
+    """Yield a distinct case for each scenario that applies to ``subject``.
+
+    If all ``profiles`` agree on the version of a component, that version overrides the scenario's.
+    """
     seen: set[Case] = set()
-    sizes = (subject.base.members,) if subject.file and subject.base.nodes else subject.sizes  # its own cluster's
+    # A file with its own cluster is tested only at that size.
+    sizes = (subject.base.members,) if subject.file and subject.base.nodes else subject.sizes
     releases = {name: {getattr(row, name) for row in profiles} for name in ("kubernetes", "kube_ovn", "ovs")}
     asked = {name: next(iter(values)) for name, values in releases.items() if len(values) == 1}
     for situation in known:
@@ -93,7 +96,7 @@ def cases(
                 plan, theirs = (make(one, view, lambda name: None) for one in (wanted, like.wanted))
                 hits = tuple(carried(hit, theirs, plan) for hit in like.hits)
                 found = replace(blank, wanted=wanted, hits=hits, seed=like.seed, pace=like.pace, moved=like.moved)
-        except BadInput:  # the procedure does not fit there
+        except BadInput:  # The procedure does not apply to this cluster.
             continue
         if found not in seen:
             seen.add(found)
@@ -104,8 +107,11 @@ def cases(
 
 
 def carried(hit: PlannedFault, theirs: Plan, plan: Plan) -> PlannedFault:
-    """A fault at a place of ``theirs``, moved to ``plan``: to the same step if there is one, otherwise to one as far
-    from the beginning. A fault before their first step stays before the first one."""
+    """Map a fault from its injection point in ``theirs`` to the corresponding point in ``plan``.
+
+    Use the same step if ``plan`` has it, and otherwise the step at the same relative position. A fault before the first
+    step stays there.
+    """
     if hit.step == 1 and hit.position is Position.BEFORE:
         return hit
     steps = mutations.keys(theirs)

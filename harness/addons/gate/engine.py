@@ -1,4 +1,4 @@
-"""Runs a subject through the stages of the gate within a time budget, and comes to a verdict."""
+"""Run a subject through the gate's stages within a time budget, and produce a verdict."""
 
 from __future__ import annotations
 
@@ -34,14 +34,20 @@ from harness.util.tagged_text import find_tag
 
 Run = tuple[str, ClusterVariant, RunSummary]
 Tell = Callable[[str, int, int], None]
-"""Called after every run: with the stage, the number of its runs, and how many of them ended badly."""
+"""A progress callback, called after each run with the stage name and the total numbers of runs and failures."""
 
 
 @dataclass(frozen=True, slots=True)
 class Settings:
-    """Options of the gate. ``budget``: seconds for all stages (None: try everything); ``runs``: at most so many.
-    ``replays``: how many stories are run on real servers afterwards, in addition to the budget. ``corpus``: the known
-    failures whose situations are tried. ``stopped``: asked whether to stop."""
+    """Options of the gate.
+
+    Attributes:
+        budget: The time limit for all stages in seconds, or None for no limit.
+        runs: The limit on the number of runs.
+        corpus: The known failures whose scenarios are tested.
+        replays: The number of failures to replay on real servers afterwards, outside the budget.
+        stopped: A callback that returns true when the gate should stop.
+    """
 
     budget: float | None = 60.0
     runs: int | None = None
@@ -55,12 +61,12 @@ class Settings:
     stopped: Callable[[], bool] = lambda: False
 
     def over(self, began: float, share: float = 1.0) -> bool:
-        """Whether somebody has stopped it, or so much of the budget is used up since ``began``."""
+        """Return whether the gate was stopped, or has used the given ``share`` of its budget since ``began``."""
         return self.stopped() or (self.budget is not None and self.clock() - began >= self.budget * share)
 
 
 def gate(subject: Subject, settings: Settings = Settings(), tell: Tell = lambda stage, runs, bad: None) -> GateResult:
-    """The verdict on a plan: one of ours, or one that was exported. Raises if it fits no cluster at all."""
+    """Evaluate a generated or exported plan. Raise :class:`OvnswapError` if it applies to none of the clusters."""
     began = settings.clock()
     fitting, unfit = all_stages.fitting_shapes(subject, settings.profiles)
     findings = tuple(map(_runbook_names(subject, fitting[0]).finding, subject.findings(fitting[0])))
@@ -102,23 +108,23 @@ def _rename(subject: Subject, story: Story, *, record: bool) -> Story:
 
 
 class StageRuns:
-    """The runs of all stages of one subject, within the budget that has ``began`` then."""
+    """Runs all stages of one subject. The time budget starts at ``began``."""
 
     def __init__(self, stages: Sequence[Stage], settings: Settings, tell: Tell, began: float) -> None:
         self._stages, self._settings, self._tell, self._began = stages, settings, tell, began
         self._whole: dict[str, bool] = {}
         self._handed: deque[Tried] = deque()
         self._cells: dict[int, int] = {}
-        """How often a kind of fault can come at a step, on clusters of each size; 0 if that is not known yet."""
+        """The number of (fault kind, step) combinations for each cluster size, or 0 if it is not known yet."""
         self._runs: list[Run] = []
         self._partial = ""
 
     def make(self, run: Callable[[Iterator[Case]], Iterable[RunSummary]]) -> None:
-        """``run`` gives the results of the cases in their order; it may leave some out."""
+        """Run the cases and collect the results. ``run`` must yield results in case order, but may skip some."""
         bad = 0
         for summary in run(self._cases()):
             tried = self._handed.popleft()
-            while tried.case != summary.case:  # the last run was broken off
+            while tried.case != summary.case:  # The run of that case was aborted.
                 tried = self._handed.popleft()
             self._runs.append((tried.stage, tried.shape, summary))
             if not tried.shape.like:
@@ -133,8 +139,10 @@ class StageRuns:
             self._partial = f"the time budget of {budget:g} s is used up" if spent else f"--runs {runs}"
 
     def _cases(self) -> Iterator[Case]:
-        """The cases of all stages, one stage after the other. A stage that has used up its share of the time gives way
-        to the next, which also gets what is left over. Each stage has at least one case."""
+        """Yield the cases of each stage in order, until the stage has used its share of the budget.
+
+        Unused budget carries over to the next stage. The first case of a stage is always yielded.
+        """
         share, handed, runs = 0.0, 0, self._settings.runs
         for stage in self._stages:
             share += stage.share
@@ -150,8 +158,11 @@ class StageRuns:
                 self._whole[stage.name] = True
 
     def result(self, subject: Subject, digest: str) -> GateResult:
-        """What the runs say, without findings. Two faults at once may leave something for a person to mend, if nothing
-        is lost and the procedure itself costs no majority."""
+        """Summarize the runs, without lint findings.
+
+        A run with two faults may need manual repair. It is tolerated if it is only stuck, meaning that no data is lost
+        and the procedure itself does not cause quorum loss.
+        """
         stages, runs = list[StageResult](), self._runs
         for stage in self._stages:
             own = [(summary, shape) for name, shape, summary in runs if name == stage.name]
@@ -179,8 +190,10 @@ class StageRuns:
 
 
 def _line(subject: Subject, story: Story) -> int:
-    """The line of an exported plan that caused the story: the first mistake that lint knows of before things went
-    wrong, else the last change before that."""
+    """Return the line of the plan's file that caused a failure.
+
+    Prefer the first step before the failure that lint identifies as a cause. Otherwise, use the last change before it.
+    """
     if not subject.file:
         return 0
     when = re.search(r"(\d+) s: ", story.shortest.reasons[0])
@@ -188,7 +201,7 @@ def _line(subject: Subject, story: Story) -> int:
     book, view = subject.book(story.shape)
     steps = [book.steps[event.number - 1] for event in events if event is not None and event.number <= len(book.steps)]
     if story.shortest.case.hits and story.verdict is not Verdict.UNSAFE:
-        return steps[-1].line if steps else subject.line  # there it got stuck
+        return steps[-1].line if steps else subject.line  # The step at which the run got stuck.
     causes = [one.line for one in lint(book, view) if one.rule in CAUSES and not story.shortest.case.hits]
     changes = [one.line for one in steps if not one.step.read_only]
     return next((one.line for one in steps if one.line in causes), changes[-1] if changes else subject.line)

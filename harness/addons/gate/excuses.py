@@ -1,4 +1,4 @@
-"""Why a run that stayed stuck after a fault does not count against a procedure."""
+"""Decide whether a run that is stuck after a fault is exempt from failing the gate."""
 
 from __future__ import annotations
 
@@ -12,14 +12,17 @@ from harness.util.tagged_text import has_tag
 
 
 def excuse(story: Story, verb: str, controls: Controls | None = None) -> str:
-    """Why a run that ended badly after a fault does not count, in words; "" if it counts. ``controls`` are those of
-    other stories, which need not be made again."""
+    """Return the reason why a failure after a fault is exempt, or "" if it counts against the procedure.
+
+    Pass the same ``controls`` for several failures to reuse their control runs.
+    """
     run, hits = story.shortest, story.shortest.case.hits
     if story.verdict is not Verdict.STUCK or len(hits) != 1:
         return ""
     hands, is_lost = fault_catalogue.named(hits[0].trouble).hands, hits[0].trouble == "node-loss"
     is_own = hits[0].node == run.case.wanted.node
-    if run.case.wanted.given is not None and run.ends[-1:] == ("stopped",):  # only our procedures are made anew
+    # A fixed plan cannot be regenerated after it stops.
+    if run.case.wanted.given is not None and run.ends[-1:] == ("stopped",):
         if hands is OperatorFault.KICKS:
             return "it stops where automation kicks a member: somebody has to end that first"
         if is_lost and not is_own:

@@ -1,4 +1,4 @@
-"""Finds the step at which a run first stopped."""
+"""Find the step at which a run first stopped."""
 
 from __future__ import annotations
 

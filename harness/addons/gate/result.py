@@ -1,4 +1,4 @@
-"""What a gate says of one subject, and why."""
+"""The gate's result for one subject, and the rules that determine its verdict."""
 
 from __future__ import annotations
 
@@ -17,19 +17,19 @@ from harness.rehearsal.statistics import kind_of
 from harness.rehearsal.verdict import LONGEST_STALL
 
 PASSED, FAILED, NOTHING = "passed", "failed", "nothing"
-"""The verdicts. NOTHING: too little was tried; people read "inconclusive"."""
+"""The verdicts. ``NOTHING`` means that too little was tested, and is displayed as "inconclusive"."""
 WITH_FAULTS = ("faults", "pairs")
-"""Stages in which something goes wrong."""
+"""The stages that systematically inject faults."""
 MAX_DETAILED_FAILURES = 5
 """The number of failures that reports show in full."""
 
 
 @dataclass(frozen=True, slots=True)
 class Story:
-    """One way in which a procedure fails: how often, in which stages and on which clusters, and its shortest run.
+    """A group of runs that fail in the same way, represented by the shortest run.
 
-    ``line`` is the runbook's line of the step that was running. ``real`` is the same run on real servers, and
-    ``recording`` its timeline.
+    ``count``, ``stages`` and ``shapes`` record how often and where the failure occurred. ``line`` is the runbook line
+    to which it is attributed. ``real`` is the replay on real servers, and ``recording`` is the replay's timeline.
     """
 
     verdict: Verdict
@@ -43,15 +43,15 @@ class Story:
     real: RunSummary | None = None
     recording: Recording | None = None
     excuse: str = ""
-    """Why it does not count; "" for one that does, and for two faults at once."""
+    """The reason why this failure is exempt. It is empty if the failure counts, and for tolerated two-fault runs."""
     replayed: str = ""
-    """Why it was not run on real servers, if that was wanted."""
+    """The reason why a requested replay on real servers has no result."""
     release: str = ""
-    """The release of Kube-OVN on which alone it happens, where that release deletes databases by itself."""
+    """The Kube-OVN release, if the failure occurs only on that release and the release itself deletes databases."""
     file: str = ""
-    """The file that has ``line``, if that is one which the runbook calls."""
+    """The file that contains ``line``, if it is a file that the runbook calls."""
     played: Recording | None = None
-    """The timeline of the shortest run, if that was no run of a plan, which can be recorded later."""
+    """The timeline of the shortest run, if already recorded. Only a plan's run can be recorded later."""
     mismatch: str = ""
     """The reason why the run ``real`` does not confirm this failure. It is empty if the same property failed."""
     lab_nodes: str = ""
@@ -65,7 +65,11 @@ class Story:
 
 @dataclass(frozen=True, slots=True)
 class StageResult:
-    """``tried`` runs of a stage, how many ended badly, and whether time ran out before all were tried."""
+    """The statistics of one stage.
+
+    ``tried`` counts all runs, ``bad`` the failed runs, and ``void`` the runs whose fault had no effect. ``whole`` is
+    true if every case of the stage ran.
+    """
 
     name: str
     words: str
@@ -78,8 +82,11 @@ class StageResult:
 
 @dataclass(frozen=True, slots=True)
 class Figures:
-    """The figures by which two procedures are compared: the largest of the runs without a fault on each cluster, in
-    cluster seconds, and ``survived``, the percentage of all runs with an effect that ended well."""
+    """The metrics used to compare two procedures.
+
+    Durations are the maximum over the fault-free runs on each cluster, in cluster seconds. ``survived`` is the
+    percentage of runs that passed, excluding runs whose fault had no effect.
+    """
 
     stall: Mapping[str, float]
     at_zero: Mapping[str, float]
@@ -90,8 +97,11 @@ class Figures:
 
 @dataclass(slots=True)
 class GateResult:
-    """The result. ``shapes`` are the clusters that were tried, ``unfit`` those that could not be, with the reason;
-    ``tolerated`` are bad ends that do not count."""
+    """The gate's result for one subject.
+
+    ``shapes`` lists the tested clusters, and ``unfit`` the skipped clusters with the reason. ``tolerated`` lists
+    failures that do not affect the verdict.
+    """
 
     subject: Subject
     digest: str
@@ -105,26 +115,26 @@ class GateResult:
     seconds: float
     partial: str = ""
     worse: tuple[str, ...] = ()
-    """In which ways it is worse than the procedure that it was compared with."""
+    """The regressions against the baseline procedure."""
     strict: bool = False
     base: str = ""
     base_figures: Figures | None = None
     slow: str = ""
-    """The run without a fault that stops writes for too long, in words."""
+    """A description of the fault-free run whose write stall exceeds the limit, if any."""
     only_read: str = ""
-    """Why a file was neither played nor run; "" if it was."""
+    """The reason why the file was neither interpreted nor run, or "" if it was."""
     refused: tuple[Refused, ...] = ()
-    """What the lab could not do for a program."""
+    """The program's commands that the lab could not execute."""
     at_least: str | None = None
-    """How much has to be tried for a verdict."""
+    """The minimum coverage level required to pass."""
     coverage: tuple[int, int] = (0, 0)
-    """How often a kind of fault was tried at a step, and how often it can come at one."""
+    """The numbers of tested and of possible (fault kind, step) combinations."""
     way: str = ""
-    """How a script or a page was run; "" for a plan."""
+    """The execution method of a script or runbook, or "" for a plan."""
 
     @property
     def extent(self) -> str:
-        """How much was tried (:data:`harness.rehearsal.receipt.EXTENTS`)."""
+        """The coverage level that was reached (see :data:`harness.rehearsal.receipt.EXTENTS`)."""
         return extent_of(*self.coverage, self.partial)
 
     @property
@@ -148,7 +158,7 @@ class GateResult:
 
     @property
     def missing(self) -> str:
-        """What still has to be tried before there can be a verdict; "" if nothing."""
+        """The reason why testing is insufficient to pass, or "" if it is sufficient."""
         if self.subject.verb == "recover" and self.subject.procedure != "script":
             return "a database that is built anew from one copy is not simulated"
         if untried := next((one for one in self.refused if one.changes or one.decides), None):
@@ -172,7 +182,7 @@ class GateResult:
 
     @property
     def reasons(self) -> tuple[str, ...]:
-        """Why it failed, the worst first."""
+        """The reasons for a failed verdict, with the most severe first."""
         found = [f"{story.count} runs end {story.verdict.value}: {story.words}" for story in self.stories]
         found += [*([self.slow] if self.slow else []), *self.worse]
         rules = list(dict.fromkeys(one.rule for one in self.errors))
@@ -182,14 +192,18 @@ class GateResult:
 
 
 def fails(summary: RunSummary, shape: ClusterVariant) -> bool:
-    """Whether a run counts against its procedure. ``refused`` is a good end after a fault and in the situation of a
-    known failure, and a bad one otherwise."""
+    """Return whether a run counts against its procedure.
+
+    A refusal is acceptable only after a fault or in the scenario of a known failure.
+    """
     return summary.bad or (summary.verdict is Verdict.REFUSED and not summary.case.hits and not shape.like)
 
 
 def ways(runs: Sequence[tuple[str, ClusterVariant, RunSummary]]) -> list[Story]:
-    """The bad runs grouped by the way in which they fail: unsafe ones first, then the most frequent. Each group has its
-    shortest story."""
+    """Group the failed runs by kind of failure, and select the shortest run of each group.
+
+    Unsafe groups come first, then those that need the fewest faults, then the most frequent.
+    """
     grouped: dict[tuple[Verdict, str], list[tuple[str, ClusterVariant, RunSummary]]] = {}
     for stage, shape, summary in runs:
         if fails(summary, shape):
@@ -213,7 +227,7 @@ def ways(runs: Sequence[tuple[str, ClusterVariant, RunSummary]]) -> list[Story]:
 
 
 def slow(runs: Sequence[tuple[str, ClusterVariant, RunSummary]]) -> str:
-    """The worst stall of the runs without a fault, in words, if it is longer than :data:`LONGEST_STALL`."""
+    """Describe the longest stall of the fault-free runs if it exceeds :data:`LONGEST_STALL`. Otherwise, return ""."""
     calm = [(max(s.stalls), shape) for _, shape, s in runs if not (s.case.hits or s.recovers or fails(s, shape))]
     seconds, shape = max(calm, key=lambda one: one[0], default=(0.0, None))
     if seconds <= LONGEST_STALL:
@@ -222,7 +236,7 @@ def slow(runs: Sequence[tuple[str, ClusterVariant, RunSummary]]) -> str:
 
 
 def figures(runs: Sequence[tuple[str, ClusterVariant, RunSummary]]) -> Figures:
-    """See :class:`Figures`."""
+    """Compute the metrics of ``runs``."""
     calm = [(shape, summary) for stage, shape, summary in runs if stage == "calm"]
     effective = [(summary, shape) for _, shape, summary in runs if summary.verdict is not Verdict.VOID]
     good = sum(not fails(*one) for one in effective)

@@ -1,4 +1,4 @@
-"""Judges a script by running it in a lab: once calm, then with something going wrong at each change."""
+"""Test a script in a lab, first without faults and then with a fault injected at each change."""
 
 from __future__ import annotations
 
@@ -48,8 +48,7 @@ FAULTS = tuple(
     for name, fault in fault_catalogue.FAULTS.items()
     if fault.hands is None and name not in ("wipe", "stale-disk", "lost-fsync")
 )
-"""The faults that are tried: all that may happen to a node, except disks that forget. Raft promises nothing against
-those, whatever a script does."""
+"""The node faults to inject. Loss of persisted data is excluded, because Raft gives no guarantees in that case."""
 
 NO_PROGRAM = re.compile(
     r"(?m).*(?:: (?:command )?not found$|No module named|resolve module|no hosts matched|Could not find or access"
@@ -58,20 +57,25 @@ NO_PROGRAM = re.compile(
 NOT_INSTALLED = re.compile(r"(?m)^/script/.*: command not found$")
 NO_MANIFEST = re.compile(r'.*the path ".*" does not exist.*')
 MISSING = re.compile(rf"{NO_PROGRAM.pattern}|.*\(NotFound\).*")
-"""What a script prints that needs something which a lab does not have."""
+"""Output that indicates that a script needs a program, file or object that the lab does not have."""
 RUNS = 12
-"""Runs with a fault, unless an option says otherwise: each costs seconds."""
+"""The default number of runs with a fault. It is small because each run takes seconds."""
 
 
 SCRIPT = Wanted("script", "run", "")
 Again = Callable[[ClusterSpec, int], Ran]
-"""Runs the program without a fault on that cluster; with a number, only up to that change."""
+"""A callback that reruns the program without faults on a cluster. A nonzero number stops it after that change."""
 
 
 @dataclass(frozen=True, slots=True)
 class Script:
-    """What is run, with its ``arguments``. ``data``: the part of a page that is typed; ``way``: the only one that is
-    allowed. ``home``: the cluster that it is written for, if a case may name another one, and its node there."""
+    """A script or runbook to run, with its arguments.
+
+    Attributes:
+        data: The content to run, such as one procedure of a runbook.
+        way: The required execution method, or "" to allow any.
+        home: The cluster and node that the file was written for, if cases may substitute others.
+    """
 
     path: Path
     arguments: Sequence[str] = ()
@@ -81,9 +85,9 @@ class Script:
 
     @classmethod
     def of_procedure(cls, path: Path, data: bytes, verb: str) -> Script:
-        """The procedure ``verb`` of a file, or its first one, to be played for the node that a case names.
+        """Return a script that interprets the file's procedure for ``verb``, or its first one if ``verb`` is empty.
 
-        Raises :class:`BadInput` if there is none.
+        Each case selects the target node. Raise :class:`BadInput` if the file has no such procedure.
         """
         written = runbook.written_for(data, str(path), verb)
         home = next((one for one in written if verb in ("", one.verb)), None)
@@ -97,7 +101,7 @@ class Script:
         )
 
     def run(self, case: Case, stopped: Callable[[], bool] = is_cancelled, last: int = 0) -> Ran:
-        """See :func:`harness.addons.runbooks.execution.script_run.run`."""
+        """Run the script in ``case``. See :func:`harness.addons.runbooks.execution.script_run.run`."""
         data, spec, node = self.data, case.spec, case.wanted.node
         if self.home is not None:
             text, spec = self.home.moved(data.decode(), spec, node)
@@ -109,14 +113,17 @@ class Script:
         )  # fmt: skip
 
     def again(self, case: Case, stopped: Callable[[], bool] = never) -> Again:
-        """How ``case`` is run once more, without its faults."""
+        """Return a callback that reruns ``case`` without its faults."""
         return lambda spec, last: self.run(replace(case, spec=spec, hits=()), stopped, last)
 
 
 @dataclass(frozen=True, slots=True)
 class Tried:
-    """All runs of one script. ``total`` is how many places and faults there are; ``stopped``: by a signal; ``lost`` are
-    runs whose process was killed."""
+    """The results of all runs of one script.
+
+    ``calm`` is the fault-free run, and ``hurt`` holds the runs with a fault. ``total`` is the number of possible fault
+    injections. ``stopped`` is true after a signal. ``lost`` lists the faults of runs whose process was killed.
+    """
 
     calm: Ran
     hurt: tuple[tuple[PlannedFault, Ran], ...]
@@ -131,13 +138,13 @@ class Tried:
 
     @property
     def way(self) -> str:
-        """How the runs were made."""
+        """A description of the execution methods that the runs used."""
         others = [ran.way for ran in self.all_runs if ran.way != self.calm.way and self.calm.way == PLAYED]
         return f"{PLAYED}, but {len(others)} of them {others[0]}" if others else self.calm.way
 
     @property
     def untried(self) -> list[Refused]:
-        """Commands that the lab could not carry out, and on which the verdict depends."""
+        """The commands that the lab could not execute and that affect the verdict."""
         found = dict.fromkeys(one for ran in self.all_runs for one in ran.refused)
         return [one for one in found if one.changes or one.decides]
 
@@ -147,12 +154,12 @@ class Tried:
 
     @property
     def coverage(self) -> tuple[int, int]:
-        """How often a kind of fault was tried at a change, and how often it can come at one."""
+        """The numbers of tested and of possible (fault kind, change) combinations."""
         return len({(hit.step, hit.trouble) for hit, _ in self.hurt}), len(self.calm.changes) * len(FAULTS)
 
     @property
     def extent(self) -> str:
-        """How much was tried (:data:`harness.rehearsal.receipt.EXTENTS`)."""
+        """The coverage level that was reached (see :data:`harness.rehearsal.receipt.EXTENTS`)."""
         return extent_of(*self.coverage, "" if len(self.hurt) == self.total else "a sample")
 
     @property
@@ -165,10 +172,10 @@ class Tried:
 
 
 def linted(subject: Subject, book: Runbook | None = None, notify: Notify = discard) -> tuple[Runbook, list[Finding]]:
-    """For lint: the procedure of a program as one run without a fault shows it, and what is wrong with it. If the rules
-    have judged its ``book`` already, only what goes wrong in the run is added.
+    """Lint a program by running it without faults, and return the observed procedure and the findings.
 
-    Raises :class:`BadInput` for what can't be run here, or changes nothing.
+    If ``book`` is given, it has already been linted, so only problems from the run are reported. Raise
+    :class:`BadInput` if the program cannot run here or changes nothing.
     """
     case = case_of(Path(subject.file), subject.base, None, subject.arguments, notify=notify)
     way = PLAYED if book and not (book.untried and is_program(subject.file)) else ""
@@ -188,7 +195,7 @@ def linted(subject: Subject, book: Runbook | None = None, notify: Notify = disca
         asked = cause(subject, case.spec, calm, script.again(case)) or Asked(0.0, "", "")
         seen, fix = f"{asked.typed}: {wrong[0]}", f"ovnswap rehearse {subject.file} --as-is --calm tells how"
         fails = of_line(FAILS, asked.file or subject.file, asked.line, seen, fix, "a run without any fault went wrong")
-        only_pauses = book and not calm.faults  # that depends on who leads
+        only_pauses = book and not calm.faults  # A stall depends on which member is the leader.
         found.append(replace(fails, level=WARNING) if only_pauses else fails)
     if book is None:
         book = book_of(subject, calm) or Runbook(subject.file, "run", 1, calm.first.nodes[0], (), ())
@@ -197,16 +204,17 @@ def linted(subject: Subject, book: Runbook | None = None, notify: Notify = disca
 
 
 def check_lab(subject: Subject, calm: Ran) -> None:
-    """Raises :class:`BadInput` if the program needs something that a lab does not have."""
+    """Raise :class:`BadInput` if the program needs something that the lab does not have."""
     missing = (NOT_INSTALLED if calm.refused else NO_PROGRAM if calm.harm else MISSING).search(calm.output)
-    if not (missing or calm.lost_majority or calm.judged.end.lost):  # what is left undone may stand in that manifest
+    # The missing manifest may contain the changes that were not made.
+    if not (missing or calm.lost_majority or calm.judged.end.lost):
         missing = NO_MANIFEST.search(calm.output)
     if missing:
         raise BadInput(f"the lab lacks something that {subject.file} needs", why=missing[0].strip())
 
 
 def check_changes(path: Path, calm: Ran) -> None:
-    """Raises :class:`BadInput` if the program has changed nothing, so that the run can't judge it."""
+    """Raise :class:`BadInput` if the program changed nothing, because such a run cannot evaluate it."""
     if not calm.changes and (calm.code or not calm.faults):
         why = " ".join(calm.output.split())[-200:] or "it printed nothing"
         todo = "name its arguments, if it has any, behind --"
@@ -217,9 +225,11 @@ def check_changes(path: Path, calm: Ran) -> None:
 def case_of(
     path: Path, spec: ClusterSpec, seed: int | None, arguments: Sequence[str], verb: str = "", notify: Notify = discard
 ) -> Case:
-    """The script on the cluster that it is written for, or else on ``spec``. Names that its text hides in variables are
-    learnt by running it: up to the first node that the lab lacks, and again on a lab with that node.
-    ``verb``: the one procedure of a page that is typed."""
+    """Return a case on the cluster that the script was written for, falling back to ``spec``.
+
+    Node names in variables are discovered by running the script. If it uses a node that the lab lacks, it is rerun on a
+    lab with that node. ``verb`` selects one procedure of a runbook.
+    """
     home, typed = home_of(path, spec, arguments, verb=verb), list[str]()
     for _ in range(6 if not spec.nodes and hides_nodes(path, home) else 0):
         ran = run(path, home, arguments=arguments, last=99)
@@ -235,8 +245,10 @@ def case_of(
 
 
 def places(spec: ClusterSpec, changes: int, seed: int | None) -> list[PlannedFault]:
-    """Each fault at each place of each change, in an order that ``seed`` draws: the first few have all changes, and as
-    many faults as they can."""
+    """Return every fault at every injection point of every change, in an order determined by ``seed``.
+
+    The first entries cover all changes and as many kinds of fault as possible.
+    """
     members = spec.node_names()[: spec.members]
     found = [
         Case(SCRIPT, spec, (PlannedFault(number, position, fault, node),), seed)
@@ -251,9 +263,10 @@ def places(spec: ClusterSpec, changes: int, seed: int | None) -> list[PlannedFau
 def rehearse(
     script: Script, case: Case, runs: int | None, budget: float | None, jobs: int | None, notify: Notify = discard
 ) -> Tried:
-    """``runs`` with a fault, after one without; ``budget`` are seconds after which no more begin; ``jobs`` at once.
+    """Run the script once without faults, then up to ``runs`` times with one fault each.
 
-    Raises :class:`BadInput` for what can't be run here, and for what is no script.
+    Up to ``jobs`` runs execute concurrently, and none starts after ``budget`` seconds. Raise :class:`BadInput` if the
+    file is not a script, cannot run here or changes nothing.
     """
     began = time.monotonic()
     with stopping() as stop:
@@ -271,7 +284,7 @@ def rehearse(
 
 
 def words_of(ran: Ran) -> str:
-    """How a run went, in one line."""
+    """Summarize a run in one line."""
     if ran.stopped:
         return "interrupted"
     changes = f"{len(ran.changes)} changes, exit code {ran.code}" if ran.code is not None else "it did not end"
@@ -279,7 +292,7 @@ def words_of(ran: Ran) -> str:
 
 
 def once(script: Script, case: Case, words: Words, form: str) -> tuple[str, ExitCode]:
-    """One run of ``case`` with its story, and the exit code."""
+    """Run ``case`` once, and return the formatted event log and the exit code."""
     ran = script.run(case, never)
     summary = ran.summary(case)
     code = ExitCode.FAILED if ran.faults else ExitCode.OK
@@ -291,7 +304,7 @@ def once(script: Script, case: Case, words: Words, form: str) -> tuple[str, Exit
 
 
 def lines(name: str, tried: Tried) -> list[str]:
-    """The result for people."""
+    """Format the results as human-readable lines."""
     calm, bad = tried.calm, tried.bad
     rate = 60 * (1 + len(tried.hurt)) / max(tried.seconds, 0.1)
     of = f"{len(tried.hurt)} of {tried.total:,} faults tried"
@@ -320,7 +333,7 @@ def _tail(ran: Ran) -> list[str]:
 
 
 def data(name: str, tried: Tried) -> dict[str, object]:
-    """The result as data."""
+    """Return the results as JSON data."""
     return {
         "apiVersion": "ovnswap/v1",
         "kind": "ScriptRuns",
@@ -336,18 +349,18 @@ def data(name: str, tried: Tried) -> dict[str, object]:
     }
 
 
-# -- what lint finds in a run, and the line that caused it to go wrong -------------------------------------------------
+# Lint findings for a run, and attribution of a failure to a source line.
 
 UNSEEN = ("FILES-EARLY", "FIRST-MOVED", "LABEL-RETURNS", "NEW-FIRST")
-"""Rules about changes that only do harm together with a fault: they hold after a run that ends well, too."""
+"""Rules for changes that are harmful only in combination with a fault. They also apply to a run that passed."""
 HEALTH = {"KICK-HEALTH": steps.Kick, "ADD-HEALTH": steps.Label}
-"""Rules that ask for a look at the members, and the change that must not come without it."""
+"""Rules that require a member health check, and the step that the check must precede."""
 
 
 def findings(subject: Subject, spec: ClusterSpec, calm: Ran, again: Again) -> tuple[Finding, ...]:
-    """What the rules find in the text, as far as it can be read, and in the changes of the ``calm`` run on ``spec``.
+    """Return the lint findings for the readable parts of the source and for the changes of the ``calm`` run.
 
-    Whether the program looks at the members before it kicks is tried: it is run once more, with a member down.
+    To test whether the program checks member health before a kick, rerun it on ``spec`` with one member down.
     """
     found = {(one.rule, one.line): one for one in _in_text(subject, calm)}
     book = book_of(subject, calm)
@@ -364,19 +377,20 @@ def findings(subject: Subject, spec: ClusterSpec, calm: Ran, again: Again) -> tu
             rule = next(one for one in RULES if one.id == "KICK-HEALTH")
             finding = rule.finding(subject.file, 0, f"it kicks although {stay[-1]} is down")
             result.append(_at(finding, calm.changes[kick - 1]))
-    endless = r"rollout status (?!.*--timeout)(?:.* )?(?:ds|daemonsets?)\b"  # a Deployment has a deadline of its own
+    # A Deployment has its own progress deadline, but a DaemonSet does not.
+    endless = r"rollout status (?!.*--timeout)(?:.* )?(?:ds|daemonsets?)\b"
     waits = (never_ends(subject, one) for one in calm.calls if re.search(endless, one.typed))
     return tuple(dict.fromkeys([*result, *(one for one in waits if one is not None)]))
 
 
 def _in_text(subject: Subject, calm: Ran) -> Iterator[Finding]:
-    """What lint finds in a script's text, on the cluster of the run. Lines that it can't read are left out."""
+    """Lint the script's source against the cluster of the run. Ignore lines that lint cannot parse."""
     with suppress(BadInput):
         written = runbook.written_for(subject.data, subject.file)
         book = book_of(subject, calm)
         for one in written:
             if book is not None and len(written) > 1 and one.verb != book.verb:
-                continue  # a branch that was not run
+                continue  # This branch did not run.
             node = book.node.name if book is not None and book.verb == one.verb else ""
             books = runbook.read(subject.data, subject.file, calm.first, node, lab=True)
             read = next(other for other in books if other.line == one.line)
@@ -385,7 +399,10 @@ def _in_text(subject: Subject, calm: Ran) -> Iterator[Finding]:
 
 
 def book_of(subject: Subject, ran: Ran) -> Runbook | None:
-    """The changes of a run as a runbook with their numbers for lines; None unless one node leaves, comes, or both."""
+    """Convert a run's changes to a runbook, using change numbers as line numbers.
+
+    Return None unless the run removes, adds or replaces exactly one node.
+    """
     made, view = [step for _, step in ran.made], ran.first
     old = {step.node for step in made if isinstance(step, steps.Unlabel)}
     new = {step.node for step in made if isinstance(step, steps.Label)}
@@ -402,7 +419,7 @@ def book_of(subject: Subject, ran: Ran) -> Runbook | None:
 
 
 def _mistakes(book: Runbook | None, ran: Ran) -> list[Finding]:
-    """What the rules find in the changes of a run. A program that has failed half-way is not asked for later steps."""
+    """Lint the changes of a run. If the program failed partway, do not report the remaining steps as missing."""
     if book is None:
         return []
     found = [one for one in lint(book, ran.first) if one.rule in (*UNSEEN, *CAUSES)]
@@ -416,8 +433,10 @@ def _at(finding: Finding, asked: Asked) -> Finding:
 
 
 def never_ends(subject: Subject, asked: Asked) -> Finding | None:
-    """``asked`` waits for a node that is lost for good. That does no harm, but somebody has to end it. None if its line
-    has a limit, as ``timeout 600 kubectl ...`` has."""
+    """Return a finding for a command that waits forever for a lost node, or None if it runs under ``timeout``.
+
+    Such a wait does not harm the cluster, but the operator has to interrupt it.
+    """
     lines = [] if asked.file else subject.data.decode(errors="replace").splitlines()
     text = lines[asked.line - 1].strip() if 0 < asked.line <= len(lines) else asked.typed
     fix = "add --timeout=600s" if "rollout status" in asked.typed else "add --timeout=600s, or a last try"
@@ -426,9 +445,11 @@ def never_ends(subject: Subject, asked: Asked) -> Finding | None:
 
 
 def cause(subject: Subject, spec: ClusterSpec, ran: Ran, again: Again) -> Asked | None:
-    """The change that made ``ran``, a run without a fault, go wrong: a kick that names no server; the first mistake
-    that the rules know of; else, where a majority is lost, the first change after which that happens even if the
-    program does nothing more."""
+    """Return the change that caused the fault-free run ``ran`` to fail.
+
+    Prefer a kick that matches no server, then the first mistake that lint detects. Otherwise, if quorum was lost,
+    search up to three lines back for an earlier change that loses quorum even if the program stops there.
+    """
     blamed, book = ran.blamed, book_of(subject, ran)
     if blamed is None or not ran.harm:
         return blamed

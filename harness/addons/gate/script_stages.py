@@ -1,4 +1,4 @@
-"""The gate for what people have written. Each run is a play of the file, or else a run in the sandbox."""
+"""Run the gate on handwritten runbooks and scripts, in the built-in shell or in the lab's sandbox."""
 
 from __future__ import annotations
 
@@ -31,16 +31,15 @@ from harness.rehearsal.worker_pool import campaign
 from harness.util.progress import Notify, discard
 
 CALM = 5
-"""Clusters on which a program is run without a fault: all but the first with drawn delays."""
+"""The number of clusters on which a program runs without faults. All but the first use random delays."""
 
 
 def of_program(
     subject: Subject, settings: Settings, tell: Tell = lambda stage, runs, bad: None, notify: Notify = discard
 ) -> GateResult:
-    """Run a program without a fault on clusters of all releases, led by the first member and by another; then with a
-    fault at each of its changes.
+    """Run a program without faults on several version profiles and leaders, then with a fault at each change.
 
-    Raises :class:`BadInput` for what can't be run here, or changes nothing.
+    Raise :class:`BadInput` if the program cannot run here or changes nothing.
     """
     script = Script(Path(subject.file), subject.arguments, subject.data)
     verb = subject.verb * subject.among_others
@@ -67,13 +66,14 @@ def of_program(
 def of_procedure(
     subject: Subject, settings: Settings, tell: Tell = lambda stage, runs, bad: None, notify: Notify = discard
 ) -> GateResult:
-    """Play a procedure that lint has read, in all stages and on all clusters that it fits.
+    """Interpret a procedure that lint has parsed, in all stages and on all applicable clusters.
 
-    Raises :class:`BadInput` if it changes nothing.
+    Raise :class:`BadInput` if it changes nothing.
     """
     shapes, unfit = fitting_shapes(subject, settings.profiles)
     script = Script.of_procedure(Path(subject.file), subject.data, subject.verb)
-    firsts = {one.versions: one for one in reversed(shapes)}.values()  # little time is enough for each release
+    # Run one cluster per version profile first, so that a short budget covers every release.
+    firsts = {one.versions: one for one in reversed(shapes)}.values()
     shapes.sort(key=lambda one: one not in firsts)
     calm = [Tried("calm", shape, _played(subject.case(shape))) for shape in shapes]
     plays = _Plays(subject, script, calm[0].case, settings, notify)
@@ -106,12 +106,12 @@ def of_procedure(
 
 
 def _played(steps: Case) -> Case:
-    """The play on the same cluster and for the same node as the run of a runbook's ``steps``."""
+    """Return a script case with the same cluster and target node as the plan case ``steps``."""
     return Case(replace(SCRIPT, node=steps.wanted.node), steps.spec, moved=steps.moved)
 
 
 class _Plays:
-    """All runs of one file. The ``first`` one, of ``case``, has no fault, and tells which changes there are."""
+    """Runs one file. The ``first`` run uses the fault-free ``case`` and discovers the file's changes."""
 
     def __init__(self, subject: Subject, script: Script, case: Case, settings: Settings, notify: Notify) -> None:
         self._subject, self._script, self._settings, self._began = subject, script, settings, settings.clock()
@@ -121,10 +121,10 @@ class _Plays:
         notify(f"calm: {as_is.words_of(self.first)}")
         self._ran: dict[Case, Ran] = {}
         self._fails = False
-        """Whether a run without a fault has ended badly: then nothing more is tried."""
+        """Whether a fault-free run has failed. No further cases are started after that."""
 
     def faults(self, calm: Sequence[Tried]) -> Iterator[Tried]:
-        """Each fault at each change, on each size of the clusters of ``calm``. Clusters of the same size take turns."""
+        """Yield each fault at each change for every cluster size in ``calm``, rotating among clusters of equal size."""
         changes, sizes = len(self.first.changes), dict.fromkeys(one.shape.members for one in calm)
         turns = [cycle([one for one in calm if one.shape.members == size]) for size in sizes]
         largest = max((one.case.spec for one in calm), key=lambda spec: spec.members)
@@ -135,16 +135,20 @@ class _Plays:
                 yield Tried("faults", one.shape, case, changes * len(FAULTS))
 
     def change_at(self, hit: PlannedFault, lines: Sequence[int]) -> int:
-        """The number of the change that corresponds to the step of ``hit``; 0: before the file begins. ``lines`` has
-        the line of each step."""
+        """Return the number of the change that corresponds to the step of ``hit``, or 0 for a fault before the start.
+
+        ``lines`` gives the source line of each step.
+        """
         if (hit.step, hit.position) == (1, Position.BEFORE):
             return 0
         later = (one.number for one in self.first.changes if one.line >= lines[min(hit.step, len(lines)) - 1])
         return next(later, len(self.first.changes))
 
     def replayed(self, story: Story, lines: Sequence[int]) -> Story:
-        """``story`` with a run on real servers. A file can't be played on their clock, so they run the steps that were
-        read from the same lines."""
+        """Return ``story`` with the result of a replay on real servers, if a replay is possible.
+
+        The interpreter cannot run on the real servers' clock, so the replay uses the steps parsed from the same lines.
+        """
         case, hits = story.shortest.case, list[PlannedFault]()
         for hit in case.hits:
             line = self.first.changes[hit.step - 1].line if hit.step else 0
@@ -156,7 +160,10 @@ class _Plays:
         return story
 
     def judged(self, tell: Tell, *stages: Stage) -> GateResult:
-        """The result of ``stages``, whose first case is the one that was run first. Findings are only those of runs."""
+        """Run ``stages`` and return the result, with only the findings that come from runs.
+
+        The first case of ``stages`` must be the case of ``self.first``, whose result is reused.
+        """
         subject, runs = self._subject, StageRuns(stages, self._settings, tell, self._began)
         runs.make(self._summaries)
         found, made = runs.result(subject, hashlib.sha256(subject.data).hexdigest()[:16]), self._ran.values()
@@ -180,7 +187,7 @@ class _Plays:
         for case, ran in chain([first], campaign(self._script.run, rest, settings.jobs, settings.stopped, until)):
             if ran is not None and not ran.stopped:
                 self._ran[case], summary = ran, ran.summary(case)
-                if ran.stall is not None:  # it is in order, and stops writes for too long
+                if ran.stall is not None:  # The cluster ends up healthy, but writes stalled for too long.
                     reasons = (f"{ran.stall[1]}, {LONGEST_STALL:.0f} s are allowed",)
                     summary = replace(summary, verdict=Verdict.STUCK, reasons=reasons)
                 self._fails |= not case.hits and bool(summary.reasons)

@@ -1,6 +1,6 @@
-"""The stages of the gate, each with its cases, which are made when they are needed.
+"""The gate's stages and their lazily generated test cases.
 
-Every stage goes through the clusters in turn, so that one that is cut off is a fair sample of all of them.
+Stages rotate through the clusters, so that a stage that is cut short still samples them evenly.
 """
 
 from __future__ import annotations
@@ -26,19 +26,18 @@ from harness.rehearsal.search import fault_plans, single_faults
 from harness.rehearsal.statistics import cells
 
 READS = 15.0
-"""Cluster seconds that a careful reader takes for each answer. The other kind of operator types without a pause."""
+"""The time that a careful operator takes to read each command's output, in cluster seconds."""
 NOT_SURVIVED = ("wipe", "stale-disk", "auto-kick", "reset", "helm", "reinstall")
-"""Faults that no procedure survives without a person (docs/rehearse.md), so the gate leaves them out."""
+"""Faults that the gate skips, because no procedure survives them without manual intervention (docs/rehearse.md)."""
 DEPTH = 3
-"""The depth of every third schedule: priorities change this many less one times (PCT; harness.tape)."""
+"""The PCT depth of every third schedule. Priorities change ``DEPTH - 1`` times (see harness.tape)."""
 SEEDS = 40
-"""Schedules with drawn delays and orders, for each cluster."""
+"""The number of schedules with random delays and ordering for each cluster."""
 
 
 @dataclass(frozen=True, slots=True)
 class Tried:
-    """A case with the stage and the shape that it belongs to. ``cells``: how often a kind of fault can come at a step
-    there."""
+    """A case with its stage and cluster. ``cells`` is the number of (fault kind, step) combinations on that cluster."""
 
     stage: str
     shape: ClusterVariant
@@ -51,7 +50,7 @@ Cases = Callable[[], Iterator[Tried]]
 
 @dataclass(frozen=True, slots=True)
 class Stage:
-    """``share`` of the time budget; ``cases`` makes the cases."""
+    """A stage of the gate, with its ``share`` of the time budget and a function that generates its ``cases``."""
 
     name: str
     share: float
@@ -65,7 +64,7 @@ def stages(
     entries: Sequence[Entry] = (),
     profiles: Sequence[Versions] = PROFILES,
 ) -> tuple[Stage, ...]:
-    """All stages of a plan. ``entries`` are the known failures."""
+    """Return all stages for a plan. ``entries`` is the corpus of known failures."""
 
     def corpus() -> Iterator[Tried]:
         return (Tried("corpus", *one) for one in cases(subject, known_scenarios(entries, subject.verb), profiles))
@@ -77,7 +76,7 @@ def stages(
 def in_order(
     calm: Cases, corpus: Cases, schedules: Cases, faults: Cases, pairs: Cases, entries: Sequence[Entry]
 ) -> tuple[Stage, ...]:
-    """The stages with these cases: the cheap ones that say most come first."""
+    """Build the stages from their case generators, with the cheapest and most informative stages first."""
     words = "in the situations of known failures" if entries else "in known failures: there is no corpus (--corpus DIR)"
     return (
         Stage("calm", 0.2, "without any fault, typed at once and by a reader", calm),
@@ -106,8 +105,11 @@ def wanted_faults() -> list[fault_catalogue.NamedFault]:
 
 
 def faults(subject: Subject, chosen: Sequence[ClusterVariant]) -> Iterator[Tried]:
-    """Every single fault on each cluster where the procedure ends well without any. Clusters of the same size share the
-    first round, in which each kind of fault comes once at each step."""
+    """Yield every single-fault case on each cluster where the procedure passes without faults.
+
+    The first round injects each kind of fault once at each step. Clusters of equal size start at different offsets in
+    that round, so that together they cover it sooner.
+    """
     sizes, begun = Counter(shape.members for shape in chosen), Counter[int]()
 
     def single(shape: ClusterVariant) -> list[Tried]:
@@ -122,7 +124,7 @@ def faults(subject: Subject, chosen: Sequence[ClusterVariant]) -> Iterator[Tried
 
 
 def pairs(subject: Subject, chosen: Sequence[ClusterVariant]) -> Iterator[Tried]:
-    """Two faults, as a covering array."""
+    """Yield two-fault cases that form a covering array."""
 
     def two(shape: ClusterVariant) -> Iterator[Tried]:
         case = subject.case(shape)
@@ -140,7 +142,7 @@ def _places(case: Case) -> list[single_faults.Place]:
 
 
 def in_turn(of: Callable[[ClusterVariant], Iterable[Tried]], chosen: Sequence[ClusterVariant]) -> Iterator[Tried]:
-    """One case of each cluster in turn. The cases of a cluster are made when its turn comes."""
+    """Yield cases from the clusters in round-robin order. A cluster's cases are generated on its first turn."""
     waiting = deque(chain.from_iterable(map(of, [shape])) for shape in chosen)
     while waiting:
         made = waiting.popleft()
@@ -168,7 +170,8 @@ def fits(
         if plan.refusals and not subject.causes_refusal(shape):
             check = plan.refusals[0]
             others.append((shape, f"refused: {check.id}: {check.seen}"))
-        elif subject.verb == "repair" and kicks and release in INTEGRITY_CHECK_RELEASES:  # NODE_IPS stays as it is
+        # A repair does not change NODE_IPS.
+        elif subject.verb == "repair" and kicks and release in INTEGRITY_CHECK_RELEASES:
             why = f"Kube-OVN {release} deletes a database that has fewer servers than NODE_IPS lists: upgrade it first"
             others.append((shape, why))
         else:
@@ -179,7 +182,7 @@ def fits(
 def fitting_shapes(
     subject: Subject, profiles: Sequence[Versions]
 ) -> tuple[list[ClusterVariant], list[tuple[ClusterVariant, str]]]:
-    """:func:`fits` for all of a subject's shapes. Raises :class:`OvnswapError` if it fits no cluster at all."""
+    """Apply :func:`fits` to all of a subject's clusters. Raise :class:`OvnswapError` if none is applicable."""
     fitting, unfit = fits(subject, subject.shapes(profiles))
     if not fitting:
         shape, reason = unfit[0]

@@ -1,5 +1,4 @@
-"""What is gated: a procedure from a runbook's file, or one of ovnswap's own by name, and its plan on a given
-cluster."""
+"""The subject of the gate: a procedure from a file or selected by name, and its plan for a given cluster."""
 
 from __future__ import annotations
 
@@ -39,11 +38,11 @@ BY_NAME = re.compile(r"(guarded|documented)(?::(remove|add|replace))?")
 VERBS = {"guarded": ("remove", "add", "replace"), "documented": ("remove", "add", "replace")}
 _ANY = Wanted("guarded", "remove", "")
 KUBECTL = 0.5
-"""Cluster seconds that each command of a runbook takes at least, as kubectl connects, asks and waits for the answer."""
+"""The minimum duration of a runbook command in cluster seconds, which models kubectl's connection and round trip."""
 
 
 def by_name(text: str) -> list[tuple[str, str]]:
-    """(procedure, verb) of each of our procedures that ``guarded`` or ``documented:add`` names; [] if it names none."""
+    """Return the built-in (procedure, verb) pairs that match a name such as ``guarded`` or ``documented:add``."""
     match = BY_NAME.fullmatch(text)
     if match is None:
         return []
@@ -52,13 +51,18 @@ def by_name(text: str) -> list[tuple[str, str]]:
 
 @dataclass(slots=True)
 class Subject:
-    """One procedure. ``label`` is its name for people; ``file`` and ``line`` are where it begins ("" and 0 for one of
-    ours).
+    """A procedure under test.
 
-    ``data`` is the file's content; ``node`` the node that the user named for it. ``sizes`` are the numbers of members
-    before. ``base``: the cluster that it is tried on if that has nodes, otherwise only how all clusters are installed;
-    ``froms`` are the files that describe it. ``own``: the runbook is written for ``node`` of that cluster, and no
-    other.
+    Attributes:
+        label: The display name.
+        file: The file that contains the procedure, or "" for a procedure that is selected by name.
+        line: The line on which the procedure starts, or 0 if there is no file.
+        data: The content of the file.
+        node: The target node, if the user or the runbook names one.
+        sizes: The initial member counts to test.
+        own: Whether the runbook applies only to ``node`` in the cluster ``base``.
+        base: The cluster to test on if it has nodes. Otherwise, it only provides the installation settings.
+        froms: The files that describe ``base``.
     """
 
     label: str
@@ -73,13 +77,13 @@ class Subject:
     base: ClusterSpec = USUAL
     froms: tuple[str, ...] = ()
     ends: int = 0
-    """The line from which on the file can't be tried; 0 if all of it can."""
+    """The first line from which the file cannot be tested, or 0 if the whole file can be tested."""
     typed: bool = False
-    """Whether a lab may carry out the lines that can't be simulated, so that the page is better typed there."""
+    """Whether the runbook should run in a lab, which may be able to execute the lines that cannot be simulated."""
     arguments: tuple[str, ...] = ()
-    """The arguments of a program that is run."""
+    """The command-line arguments of a program."""
     example: WrittenFor | None = None
-    """The cluster that the file describes, where it is meant for others too."""
+    """The example cluster that the file describes, if the procedure also applies to other clusters."""
     function: PythonProcedure | None = None
     """The code of a Python procedure."""
     stored: tuple[Plan, tuple[int, ...]] | None = None
@@ -88,28 +92,32 @@ class Subject:
 
     @classmethod
     def program(cls, name: str, data: bytes, base: ClusterSpec, arguments: tuple[str, ...]) -> Subject:
-        """A file that is run as it is."""
+        """Return the subject for a program that is run unmodified."""
         return cls(name, "run", "script", name, 1, data, base=base, arguments=arguments)
 
     @property
     def is_plan(self) -> bool:
-        """Whether ovnswap has made it: then its steps are run, and nothing is played."""
+        """Whether the subject is a plan, whose steps are executed directly instead of being interpreted from text."""
         return not self.file or self.stored is not None or is_export(self.data)
 
     @property
     def among_others(self) -> bool:
-        """Whether the file has other procedures too."""
+        """Whether the file also contains other procedures."""
         return bool(self.file) and self.label != self.file
 
     def shapes(self, profiles: Sequence[Versions] = PROFILES) -> list[ClusterVariant]:
-        """The clusters that it is tried on. A runbook that is written for one node of one cluster has only that one,
-        led by the first of NODE_IPS and by another member."""
+        """Return the clusters on which to test the procedure.
+
+        A runbook for a specific node and cluster is tested only on that cluster. It runs both with the first node of
+        NODE_IPS and with another member as the leader.
+        """
         found: list[ClusterVariant] = []
         if not self.own:
             for shape in cluster_variants(self.verb, self.sizes, profiles, self.base):
                 found.append(shape)
                 if self.example is not None and self.example.spec.members == shape.members:
-                    named = replace(shape, base=self.example.spec)  # the file's own nodes, if its node has that part
+                    # Use the file's own nodes if its target node has the required role.
+                    named = replace(shape, base=self.example.spec)
                     if shape.part == NEW or part(self.example.node, self.view(named)) == shape.part:
                         found[-1] = named
             return found
@@ -120,7 +128,7 @@ class Subject:
         return [*found, *more]
 
     def case(self, shape: ClusterVariant, seed: int | None = None, pace: float = 0.0) -> Case:
-        """The procedure on that cluster. Raises :class:`BadInput` if it does not fit there."""
+        """Return the test case for ``shape``. Raise :class:`BadInput` if the procedure does not apply to it."""
         if (shape, seed) not in self._made:
             blank = Case(_ANY, shape.spec, seed=seed, moved=shape.moved)
             with closing(opened(blank)) as lab:
@@ -135,7 +143,7 @@ class Subject:
         return replace(case, pace=max(pace, KUBECTL) if case.wanted.procedure == "runbook" else pace)
 
     def plan(self, shape: ClusterVariant) -> tuple[Plan, ClusterView]:
-        """The steps on that cluster, and the cluster."""
+        """Return the plan for ``shape`` and the cluster view that it is based on."""
         case = self.case(shape)
         with closing(opened(case)) as lab:
             view = lab.view()
@@ -152,7 +160,7 @@ class Subject:
             return is_refused and not make_reference_plan(case.wanted, view, lab.files).refusals
 
     def book(self, shape: ClusterVariant) -> tuple[Runbook, ClusterView]:
-        """The procedure as a runbook with line numbers, for lint. The lines of one of ours are its steps' numbers."""
+        """Return the procedure as a runbook for lint, and the cluster view. Without a file, lines are step numbers."""
         plan, view = self.plan(shape)
         if not self.file:
             return as_book(plan, view, self.label), view
@@ -160,28 +168,28 @@ class Subject:
         return (as_book(plan, view, self.file, saved[1]) if saved else self.read(view, plan.target.node)), view
 
     def findings(self, shape: ClusterVariant) -> list[Finding]:
-        """The findings of lint on that cluster."""
+        """Lint the procedure against the cluster ``shape``."""
         return list(lint.lint(*self.book(shape)))
 
     @property
     def usual(self) -> ClusterVariant:
-        """A cluster on which the file can be read."""
+        """A default cluster against which the file can be parsed."""
         return ClusterVariant(self.sizes[0] if self.sizes else 3, FIRST_LEADS, False, PROFILES[0], base=self.base)
 
     @staticmethod
     def view(shape: ClusterVariant) -> ClusterView:
-        """The cluster as it begins."""
+        """Return the initial view of the cluster ``shape``."""
         with closing(opened(Case(_ANY, shape.spec, moved=shape.moved))) as lab:
             return lab.view()
 
     def read(self, view: ClusterView, node: str) -> Runbook:
-        """The file's procedure for ``node`` of the lab in ``view``. Raises :class:`BadInput` if it can't be read so."""
+        """Parse the file's procedure for ``node`` in the lab ``view``. Raise :class:`BadInput` if that fails."""
         theirs = bool(self.froms) and {one.name for one in view.nodes} == set(self.base.node_names())
         books = runbook.read(self.data, self.file, view, node, lab=not theirs, verb=self.verb)
         return next(book for book in books if (book.verb, book.line) == (self.verb, self.line))
 
     def bound(self, view: ClusterView, node: str) -> Wanted:
-        """The procedure for ``node`` in that cluster. Raises :class:`BadInput` if it does not fit there."""
+        """Bind the procedure to ``node`` in ``view``. Raise :class:`BadInput` if it does not apply there."""
         if self.procedure:
             spare = _spare(view) if self.verb == "replace" else ""
             return Wanted(self.procedure, self.verb, node, spare, function=self.function)
@@ -196,15 +204,17 @@ def _spare(view: ClusterView) -> str:
 
 
 def other_member_leads(plan: Plan, view: ClusterView, node: str) -> Plan:
-    """``plan``, which was made for another cluster, for ``node`` of the one in ``view``. Raises :class:`BadInput` if it
-    does not fit there."""
+    """Translate a plan from another cluster to ``node`` in ``view``. Raise :class:`BadInput` if it does not apply."""
     old, new = "" if plan.verb == "add" else node, _spare(view) if plan.verb == "replace" else node
     return rebind.translate(plan, view, old, new)
 
 
 def as_used(plan: Plan, view: ClusterView) -> Wanted:
-    """How people use ``plan`` on the cluster in ``view``: if ``ovnswap plan`` gives the same plan, it is made anew
-    after an interruption; any other plan can only be typed again."""
+    """Return a request that models how an operator would use ``plan`` on the cluster in ``view``.
+
+    If ``ovnswap plan`` generates the same plan, it is regenerated after an interruption. Any other plan can only be
+    rerun unchanged.
+    """
     again = Wanted.like(plan)
     try:
         ours = make(again, view, lambda name: None).digest == plan.digest
@@ -214,7 +224,7 @@ def as_used(plan: Plan, view: ClusterView) -> Wanted:
 
 
 def as_book(plan: Plan, view: ClusterView, name: str, lines: Sequence[int] = ()) -> Runbook:
-    """A plan as lint reads it. Each step's line is its number, unless ``lines`` says otherwise."""
+    """Convert a plan to a runbook for lint. Use step numbers as lines unless ``lines`` has one entry per step."""
     lines = lines if len(lines) == len(plan.steps) else range(1, len(plan.steps) + 1)
     steps = tuple(Written(step, line, step.title) for step, line in zip(plan.steps, lines, strict=True))
     node = view.node(plan.target.node)
@@ -226,8 +236,10 @@ def as_book(plan: Plan, view: ClusterView, name: str, lines: Sequence[int] = ())
 def ours(
     text: str, sizes: tuple[int, ...] = (), base: ClusterSpec = USUAL, froms: tuple[str, ...] = ()
 ) -> list[Subject]:
-    """The subjects that a name such as ``guarded`` or ``documented:remove`` stands for; ``base`` and ``froms`` as in
-    :func:`of_file`."""
+    """Return the subjects for a built-in name such as ``guarded`` or ``documented:remove``.
+
+    See :func:`of_file` for ``base`` and ``froms``.
+    """
     named = by_name(text)
     return [Subject(f"{name}:{verb}", verb, name, sizes=sizes, base=base, froms=froms) for name, verb in named]
 
@@ -267,9 +279,10 @@ def of_file(
     base: ClusterSpec = USUAL,
     froms: tuple[str, ...] = (),
 ) -> list[Subject]:
-    """The procedures of a file. ``base``: the cluster that they are tried on, if it has nodes, of which ``froms`` tell.
+    """Return a subject for each procedure in a file that matches ``verb``.
 
-    Raises :class:`BadInput` for what is no runbook, has no such procedure, or has a line that is not understood.
+    If ``base`` has nodes, the procedures are tested on that cluster. ``froms`` lists the files that describe it. Raise
+    :class:`BadInput` if the file is not a runbook, has no matching procedure or has a line that cannot be parsed.
     """
     saved = runbook.saved(data, name)
     if saved is not None:
@@ -287,7 +300,7 @@ def of_file(
 
 
 def certain(data: bytes, name: str) -> Iterator[Finding]:
-    """What lint finds in a program as far as it can be read; the rest is for a run to tell."""
+    """Yield the lint findings for the parts of a program that can be parsed. Only a run can check the rest."""
     for one in runbook.written_for(data, name):
         view = Subject.view(ClusterVariant(one.spec.members, NEW, False, one.spec.versions, base=one.spec))
         books = runbook.read(data, name, view, one.node, lab=True)
@@ -296,8 +309,7 @@ def certain(data: bytes, name: str) -> Iterator[Finding]:
 
 
 def _of_page(file: Subject, node: str) -> Iterator[Subject]:
-    """Each procedure of ``file``, read once, so that a line that is not understood is reported before anything is
-    tried."""
+    """Yield a subject for each procedure in ``file``. Parse each one now to report errors before any run."""
     written = runbook.written_for(file.data, file.file, file.verb)
     for one in written:
         label = f"{file.file}: {one.verb}" if len(written) > 1 else file.file
@@ -315,7 +327,7 @@ def _of_page(file: Subject, node: str) -> Iterator[Subject]:
             raise BadInput(seen, todo=f"--node NAME: {', '.join(subject.base.node_names())}")
         view = subject.view(subject.usual)
         book = subject.read(view, subject.node or node or usual(one.verb, view))
-        book.beginning()  # the error names the line that is not understood
+        book.beginning()  # Raises an error that names the line that cannot be parsed.
         subject.ends = book.ends
         by_hand = any(one.why == UNPLACED or re.search(r"\b(?:edit|vim?|nano)\b", one.text) for one in book.untried)
         subject.typed = bool(book.untried) and not (by_hand or book.unclear or one.verb == "recover" or written[1:])
@@ -325,7 +337,7 @@ def _of_page(file: Subject, node: str) -> Iterator[Subject]:
 
 
 def usual(verb: str, view: ClusterView) -> str:
-    """A node that the procedure could be about, in that cluster."""
+    """Return a plausible target node for ``verb`` in the cluster."""
     labelled = view.labelled()
     if verb != "add":
         return labelled[-1].name

@@ -1,8 +1,8 @@
-"""The clusters and faults with which a mutant is tried.
+"""The clusters and faults used to test a mutant.
 
-The usual cluster comes first, then others in which the changed step has more to do: the node that leaves is first in
-NODE_IPS, and its pod became Ready last; or it is dead already, and an operator reads each answer; or the release does
-not restart ovs-ovn pods by itself.
+The default cluster comes first. The others exercise steps that have little effect there. In one, the old node is first
+in NODE_IPS and its pod became Ready last. In another, the old node is already down and the operator pauses after each
+command. A third runs a release that does not restart ovs-ovn pods automatically.
 """
 
 from __future__ import annotations
@@ -28,24 +28,25 @@ from harness.rehearsal.lab_setup import opened
 AIMED = ("pause", "partition", "crash", "restart", "node-loss")
 HANDS = ("reset", "stale-view", "lost-answer", "operator-dies")
 MOST = 45
-"""The most runs with a fault for a mutant on each cluster, before it is said to live there."""
+"""The maximum number of targeted single-fault runs for a mutant on each cluster."""
 SEED = 7
 SIZES = {"guarded": {"remove": 3, "add": 3, "replace": 3}, "documented": {"remove": 5, "add": 3, "replace": 5}}
-"""Members before the procedure. The documented removal from three fails without any mistake, so it is tried with
-five."""
+"""Initial member counts. The documented removal uses five, because with three it fails even without a mutation."""
 PACES = {"guarded": 0.0}
-"""Cluster seconds in which the operator reads each answer. The guarded procedure checks by itself; the documented one
-fails without a reader."""
+"""The operator's pause after each command, in cluster seconds.
+
+The guarded procedure needs no pause because it runs its own checks. The documented procedure fails without one.
+"""
 USUAL, FIRST_LISTED, DEAD, OLD = "usual", "first", "dead", "old"
 ON_DELETE = "v1.11.17"
-"""A Kube-OVN whose ovs-ovn pods stay as they are until they are deleted."""
+"""A Kube-OVN release whose ovs-ovn pods are updated only when they are deleted."""
 EARLIER = 3
-"""Steps before a check at which a probe begins to fail, so that Kubernetes has noticed when the check is made."""
+"""The number of steps by which a probe failure precedes a check, so that Kubernetes detects it in time."""
 
 
 @dataclass(frozen=True, slots=True)
 class MutantCluster:
-    """A cluster on which mutants are tried; ``plan`` is the procedure there, ``view`` the cluster at its beginning."""
+    """A cluster for testing mutants, with the unmutated ``plan`` and the cluster's initial ``view``."""
 
     name: str
     case: Case
@@ -54,15 +55,18 @@ class MutantCluster:
 
 
 def case_of(subject: Subject) -> Case:
-    """The procedure on the usual cluster of three members, for a follower or a newcomer."""
+    """Return the default case, which targets a follower or, for an addition, a new node."""
     size = subject.sizes[0] if subject.sizes else SIZES.get(subject.procedure, {}).get(subject.verb, 3)
     shape = ClusterVariant(size, NEW if subject.verb == "add" else FOLLOWER, False, PROFILES[0])
     return subject.case(shape, SEED, PACES.get(subject.procedure, READS))
 
 
 def mutant_clusters(subject: Subject) -> tuple[MutantCluster, ...]:
-    """The clusters for a subject's mutants, the usual one first. The guarded procedure has two more, as it alone has a
-    way for them; the documented one has one where ovs-ovn pods must be deleted."""
+    """Return the clusters for a subject's mutants, with the default cluster first.
+
+    Guarded removal and replacement get two more clusters, which only they can handle. The documented procedure gets one
+    on which ovs-ovn pods must be deleted manually.
+    """
     usual = _ground(USUAL, case_of(subject))
     if subject.procedure == "documented":
         spec = replace(usual.case.spec, versions=replace(usual.case.spec.versions, kube_ovn=ON_DELETE))
@@ -83,8 +87,10 @@ def _ground(name: str, case: Case) -> MutantCluster:
 
 
 def there(mutation: str, usual: Plan, plan: Plan) -> str:
-    """The same mistake in ``plan``: in the step of the same kind (the second, if it was the second). "" if that plan
-    has no such step."""
+    """Translate a mutation of ``usual`` to ``plan``, or return "" if there is no corresponding step.
+
+    Steps are matched by key, or else by their position among the steps of the same type.
+    """
     kind, _, key = mutation.partition(" ")
     if key in mutations.keys(plan):
         return mutation
@@ -97,8 +103,10 @@ def there(mutation: str, usual: Plan, plan: Plan) -> str:
 
 
 def spoiled(ground: MutantCluster, case: Case, mutation: str) -> Case:
-    """``case`` with the mistake, and with each fault at the same step as before, which may have another number now.
-    Faults of a step that is left out come before the next one."""
+    """Return ``case`` with the mutation applied and its faults renumbered to stay at the same steps.
+
+    A fault at a dropped step is injected before the next step.
+    """
     where, hits = mutations.places(ground.plan, mutation, ground.view), list[PlannedFault]()
     last = max(one[-1] for one in where if one)
     for hit in case.hits:
@@ -106,7 +114,7 @@ def spoiled(ground: MutantCluster, case: Case, mutation: str) -> Case:
             hits.append(hit)
         elif now := where[hit.step - 1]:
             hits.append(replace(hit, step=(now[-1] if hit.position is Position.AFTER else now[0]) + 1))
-        elif now.start > last:  # the step that is left out was the last one
+        elif now.start > last:  # The dropped step was the last one.
             hits.append(replace(hit, step=last + 1, position=Position.AFTER))
         else:
             hits.append(replace(hit, step=now.start + 1, position=Position.BEFORE))
@@ -114,7 +122,7 @@ def spoiled(ground: MutantCluster, case: Case, mutation: str) -> Case:
 
 
 def step_of(plan: Plan, mutation: str) -> int:
-    """The number (from 1) of the step with the mistake. Raises :class:`BadInput` if there is no such step."""
+    """Return the 1-based number of the mutated step. Raise :class:`BadInput` if the plan has no such step."""
     names, key = mutations.keys(plan), mutation.partition(" ")[2]
     if key not in names:
         raise BadInput(f"the plan has no step {key}", todo="ovnswap gate guarded --mutants -o json lists the mutants")
@@ -122,20 +130,19 @@ def step_of(plan: Plan, mutation: str) -> int:
 
 
 def cases(ground: MutantCluster, mutation: str) -> Iterator[Case]:
-    """Cases for the mutant and for the procedure without the mistake: first without a fault, then the cases that need
-    the changed step."""
+    """Yield unmutated cases for a mutant: fault-free cases first, then faults that exercise the changed step."""
     step = step_of(ground.plan, mutation)
     if ground.name == USUAL:
         yield replace(ground.case, seed=None)
     yield ground.case
-    # Cases that only some steps are there for.
+    # Some steps matter only in the following special cases.
     kind, what = mutation.partition(" ")[0], ground.plan.steps[step - 1]
     if kind == "unchecked":
-        # Another operator has done the whole procedure while this one paused.
+        # A second operator completes the whole procedure while the first one pauses.
         hands = (PlannedFault(step, Position.BEFORE, name) for name in ("second-operator", "operator-pauses"))
         yield _hit(ground, *hands)
     if kind == "unchecked" and isinstance(what, Remove):
-        # The second kick waits for no silent member, unless it would cost the majority: that may take two of them.
+        # The second kick waits for unresponsive members only if quorum is at risk, which may require two of them.
         staying = [node for node in _nodes(ground) if node != ground.case.wanted.node]
         yield _hit(ground, *(PlannedFault(step, Position.BEFORE, "pause", node) for node in staying[:2]))
     if isinstance(what, AwaitClients) or (isinstance(what, SetEnv) and what.variable == "OVN_DB_IPS"):
@@ -148,8 +155,11 @@ def cases(ground: MutantCluster, mutation: str) -> Iterator[Case]:
 
 
 def _aimed(ground: MutantCluster, step: int, mutation: str) -> Iterator[Case]:
-    """Faults at the changed step and at the next one. A missing check shows if something is wrong before the step, a
-    missing wait if it goes wrong during it. A step that only looks has no DURING."""
+    """Yield cases with a fault at the mutated step or before the next one.
+
+    A fault before the step exposes a missing check, and a fault during it exposes a missing wait. Read-only steps have
+    no DURING position.
+    """
     first, then = (Position.DURING, Position.BEFORE) if "unawaited" in mutation else (Position.BEFORE, Position.DURING)
     inside = not ground.plan.steps[step - 1].read_only
     for place in ((step, first), (step, then), (step + 1, Position.BEFORE)):
@@ -163,7 +173,7 @@ def _hit(ground: MutantCluster, *hits: PlannedFault) -> Case:
 
 
 def _nodes(ground: MutantCluster) -> list[str]:
-    """Running nodes with a part in the procedure, newcomers first."""
+    """Return the running nodes that take part in the procedure, with new nodes first."""
     spec, verb = ground.case.spec, ground.case.wanted.verb
     names = spec.node_names()[: spec.members if verb == "remove" else None]
     return [name for name in reversed(names) if name not in spec.down]

@@ -1,7 +1,7 @@
-"""Runs mutants beside the procedure without the mistake, and judges them.
+"""Run mutants and compare them with the original procedure.
 
-A mutant is killed by an end or a figure that the procedure itself does not have in the same case, or by a step that
-broke its contract (:mod:`harness.rehearsal.step_contracts`), if that also happens under other schedules.
+A mutant is killed if its outcome or metrics are worse than the original's in the same case, or if a step violates its
+contract (:mod:`harness.rehearsal.step_contracts`). The failure must also recur under other schedules.
 """
 
 from __future__ import annotations
@@ -21,9 +21,14 @@ LINT, RUN, MONITOR, EQUIVALENT, LIVES = "lint", "run", "monitor", "equivalent", 
 
 @dataclass(frozen=True, slots=True)
 class MutantResult:
-    """The result of one mutant: ``how`` it was killed (or that it lives), by what, and after how many runs. ``case`` is
-    the last run, on the cluster ``ground``; its faults are numbered by the steps of the procedure without the
-    mistake."""
+    """The result of testing one mutant.
+
+    Attributes:
+        how: How the mutant was killed, or that it survived or is equivalent.
+        by: The rule or failure that killed it, or the reason why it is equivalent.
+        case: The case that killed it, or else the default case. Faults use the original procedure's step numbers.
+        ground: The name of that case's cluster.
+    """
 
     mutation: str
     how: str
@@ -38,43 +43,43 @@ class MutantResult:
 
 
 CONFIRMING = 6
-"""Runs that an argument for equivalence must survive, most of them with a fault at the changed step or the next one."""
+"""The number of runs that test an equivalence claim. Most have a fault at the mutated step or the next one."""
 AGAIN, OTHERS = 2, (11, 12, 13)
-"""A run kills a mutant only if the same happens in AGAIN of the runs with the seeds OTHERS: a changed procedure also
-shifts delays, so that one run alone may show chance."""
+"""A failure kills a mutant only if it recurs with at least ``AGAIN`` of the seeds in ``OTHERS``.
+
+A mutation also shifts random delays, so a single failure may be a coincidence.
+"""
 SOON, FEW = 14, 4
-"""Runs on the usual cluster, and on each other one, that are made first: they kill most mutants that runs kill at
-all."""
+"""The number of first-pass runs on the default cluster and on each other cluster. They account for most kills."""
 STALL_GROWS = 18.0
-"""Cluster seconds by which the longest stall must grow to kill a mutant: the longest election (ovsdb/raft.c)."""
+"""The stall increase that kills a mutant, in cluster seconds. It equals the longest election (ovsdb/raft.c)."""
 
 Where = tuple[MutantCluster, ...]
-"""The clusters that a mutant is tried on, the usual one first."""
+"""The clusters on which a mutant is tested, with the default cluster first."""
 Tried = tuple[MutantCluster, Case]
-"""A case without the mistake."""
+"""A cluster and an unmutated case on it."""
 
 
 def run(item: tuple[Where, str]) -> MutantResult:
-    """Put one mutant through its runs, until one kills it."""
+    """Run a mutant's cases until one of them kills it."""
     fate = first(item)
     return rest((item[0], fate)) if fate.how in (LIVES, EQUIVALENT) else fate
 
 
 def first(item: tuple[Where, str]) -> MutantResult:
-    """Only the few runs that kill most mutants."""
+    """Run only the first pass, which kills most mutants."""
     where, mutation = item
     return _put_through(where, mutation, islice(_tried(where, mutation), SOON + 2 * FEW))
 
 
 def rest(item: tuple[Where, MutantResult]) -> MutantResult:
-    """All other runs, for a mutant that has survived the first ones."""
+    """Run the remaining cases for a mutant that survived the first pass."""
     where, before = item
     return _put_through(where, before.mutation, islice(_tried(where, before.mutation), before.runs, None), before)
 
 
 def confirmed(item: tuple[Where, MutantResult]) -> MutantResult:
-    """Run a mutant that an argument calls equivalent, in a fair sample of the cases. A run that ends worse refutes the
-    argument."""
+    """Test an equivalence claim on an even sample of cases. A result worse than the original's refutes the claim."""
     where, claimed = item
     runs = sampled(list(_tried(where, claimed.mutation)), CONFIRMING)
     fate = _put_through(where, claimed.mutation, runs, claimed, compares=False)
@@ -84,8 +89,10 @@ def confirmed(item: tuple[Where, MutantResult]) -> MutantResult:
 def _put_through(
     where: Where, mutation: str, runs: Iterable[Tried], before: MutantResult | None = None, *, compares: bool = True
 ) -> MutantResult:
-    """Judge the mutant by its runs; ``before`` is the result of earlier ones. ``compares``: a step that is done twice
-    is equivalent if the same commands are sent."""
+    """Evaluate a mutant on ``runs``, continuing from the earlier result ``before``.
+
+    If ``compares`` is true, a mutant that repeats a step is equivalent if it always sends the original's commands.
+    """
     usual, count = where[0], before.runs if before is not None else 0
     alike = compares and mutation.startswith("twice ") and (before is None or before.how == EQUIVALENT)
     for ground, base in runs:
@@ -103,7 +110,7 @@ def _put_through(
 
 
 def _tried(where: Where, mutation: str) -> Iterator[Tried]:
-    """The first runs of every cluster, then the rest."""
+    """Yield the first-pass cases of every cluster, followed by the remaining cases."""
     places = [(ground, there(mutation, where[0].plan, ground.plan)) for ground in where]
     left = [(ground, cases(ground, same)) for ground, same in places if same]
     for ground, each in left:
@@ -112,17 +119,17 @@ def _tried(where: Where, mutation: str) -> Iterator[Tried]:
 
 
 def sampled(runs: list[Tried], some: int) -> list[Tried]:
-    """``some`` of ``runs``, evenly spread. The first one, which has no fault, is among them."""
+    """Return up to ``some`` evenly spaced runs, including the first one, which is fault-free."""
     return [runs[at * len(runs) // some] for at in range(some)] if some < len(runs) else runs
 
 
 def tried(ground: MutantCluster, base: Case, mutation: str) -> tuple[str, str]:
-    """What shows that the mutant is wrong in this case, and by what; "" if nothing does."""
+    """Run the mutant in the case ``base`` and return the result of :func:`judged`."""
     return judged(single_run.run(spoiled(ground, base, mutation)), base)
 
 
 def comes_again(ground: MutantCluster, base: Case, mutation: str) -> bool:
-    """Whether the mutant also fails ``base`` under other schedules (:data:`AGAIN`)."""
+    """Return whether the mutant also fails ``base`` under other schedules (see :data:`AGAIN`)."""
     found = 0
     for left, seed in zip(range(len(OTHERS), 0, -1), OTHERS, strict=True):
         if found + left < AGAIN:
@@ -134,10 +141,9 @@ def comes_again(ground: MutantCluster, base: Case, mutation: str) -> bool:
 
 
 def judged(summary: RunSummary, base: Case) -> tuple[str, str]:
-    """What shows that something is wrong in the run of a mutant, and by what; ("", "") if it is no worse than the
-    procedure's own run."""
+    """Return the kill method and reason for a mutant's run, or ("", "") if it is no worse than the original's."""
     if base.hits and not (summary.bad or summary.broken or summary.lowest < 0):
-        return "", ""  # it can't be worse than the procedure's own run, which costs as much to make
+        return "", ""  # Skip the baseline run, because this result cannot be worse.
     theirs = _healthy(base)
     outcome = worse(summary, theirs)
     if outcome:
@@ -147,8 +153,7 @@ def judged(summary: RunSummary, base: Case) -> tuple[str, str]:
 
 
 def worse(run: RunSummary, base: RunSummary) -> str:
-    """Why ``run`` shows that something is wrong; empty if it is no worse than ``base``, the same case without the
-    mistake."""
+    """Return the reason why ``run`` is worse than the unmutated run ``base``, or "" if it is not."""
     if run.bad and not base.bad:
         return f"{run.verdict.value}: {run.reasons[0]}"
     if not run.case.hits and run.verdict is not Verdict.DONE and base.verdict is Verdict.DONE:
@@ -164,5 +169,5 @@ def worse(run: RunSummary, base: RunSummary) -> str:
 
 @cache
 def _healthy(case: Case) -> RunSummary:
-    """The run of the procedure without a mistake, made once in each process."""
+    """Run the unmutated procedure. The result is cached per process."""
     return single_run.run(case)

@@ -1,8 +1,8 @@
-"""The mutation score of the gate: which mutants of a procedure it kills, by what, in how many runs, and which live.
+"""Compute the gate's mutation score, and record how each mutant was killed or that it survived.
 
-Each mutant is first read by lint, and killed by a rule that finds something new. Then it is run on the clusters of
-:mod:`harness.addons.gate.mutation.clusters` and judged (:mod:`harness.addons.gate.mutation.runs`). One that lives is
-either equivalent, or a hole in the gate.
+Each mutant is linted first, and a new finding kills it. Otherwise, it runs on the clusters of
+:mod:`harness.addons.gate.mutation.clusters` and is evaluated by :mod:`harness.addons.gate.mutation.runs`. A surviving
+mutant is either equivalent or reveals a gap in the gate.
 """
 
 from __future__ import annotations
@@ -40,13 +40,14 @@ T = TypeVar("T")
 
 
 def equivalent(plan: Plan, mutation: str, members: int) -> str:
-    """Why the mutant does the same as the procedure; "" if no argument says so. ``members`` is the size of the cluster
-    at the beginning.
+    """Return the reason why a mutant is equivalent to ``plan``, or "" if none is known.
 
-    Two neighbours may change places if neither writes what the other reads or writes. A step may be done twice if it
-    looks first, and has just waited for what it looks for. A check may be left out if it only asks whether an object
-    exists, since the API server refuses the same. An argument is no proof: each such mutant is also run, and a run that
-    ends worse refutes the argument (:func:`harness.addons.gate.mutation.runs.confirmed`).
+    ``members`` is the initial cluster size. Adjacent steps can be swapped if neither writes state that the other reads
+    or writes. A step can be repeated if it first checks for the state that it has just established. An existence check
+    can be dropped because the API server rejects the same request.
+
+    These arguments are not proofs, so :func:`harness.addons.gate.mutation.runs.confirmed` also runs each such mutant. A
+    worse result refutes the claim.
     """
     kind, _, key = mutation.partition(" ")
     at = mutations.keys(plan).index(key)
@@ -62,7 +63,7 @@ def equivalent(plan: Plan, mutation: str, members: int) -> str:
     if kind == "leader-only" and isinstance(step, Remove) and plan.verb == "remove" and members == 3:
         return "a removal from three is committed when both survivors have it: the leader's word is everybody's"
     if kind == "reversed" and isinstance(step, SetEnv) and step.workload != CENTRAL:
-        # ConfirmEnd compares the value, in its order, with the wanted one, unless it was set again before.
+        # ConfirmEnd also checks the address order, so it detects this mutant unless the value is set again first.
         sets = [one for one in plan.steps if isinstance(one, SetEnv) and one.workload == step.workload]
         ends = (one for one in plan.steps[at + 1 :] if isinstance(one, ConfirmEnd) or one in sets)
         if not isinstance(next(ends, None), ConfirmEnd):
@@ -75,14 +76,18 @@ def equivalent(plan: Plan, mutation: str, members: int) -> str:
 
 
 ENOUGH = 95.0
-"""Percent of the mutants that are not equivalent that a gate has to kill, and of all that must be tried to say so."""
+"""The percentage of non-equivalent mutants that must be killed, and of requested mutants that must be tested."""
 
 
 @dataclass(frozen=True, slots=True)
 class Score:
-    """``there_are`` mutants of a subject, and the ``results`` of the mutants that there was time for. ``cut``: there
-    was no time for all runs of the mutants that live; ``few``: not even for one of enough mutants, so the score says
-    nothing.
+    """The mutation score of a subject.
+
+    Attributes:
+        there_are: The total number of mutants.
+        fates: The results of the mutants that were tested.
+        cut: Whether the time ran out or testing was stopped.
+        few: Whether too few mutants were tested for the score to be meaningful.
     """
 
     label: str
@@ -96,7 +101,7 @@ class Score:
 
     @property
     def percent(self) -> float:
-        """The share of mutants that were killed, equivalent ones not counted."""
+        """The percentage of non-equivalent mutants that were killed."""
         real = len(self.fates) - self.count(EQUIVALENT)
         return 100.0 * self.count(LINT, RUN, MONITOR) / real if real else 100.0
 
@@ -104,9 +109,11 @@ class Score:
 def results(
     where: tuple[MutantCluster, ...], jobs: int = 1, some: int | None = None, halt: Halt = worker_pool.never
 ) -> Iterator[MutantResult]:
-    """The result of every mutant, or of a fair sample of ``some``. The longest work comes last, so that ``halt`` can
-    cut it off: a mutant that survives its first runs comes again at the end, and an argument for equivalence is
-    believed until it was tried."""
+    """Yield results for all mutants, or for an even sample of ``some``.
+
+    The slowest work comes last, so that ``halt`` can skip it. A mutant that survives the first pass is yielded again
+    after its remaining runs. An equivalence claim is yielded immediately, and again after it has been tested.
+    """
     usual = where[0]
     left: list[tuple[tuple[MutantCluster, ...], str]] = []
     claims: list[tuple[tuple[MutantCluster, ...], MutantResult]] = []
@@ -126,7 +133,7 @@ def results(
 
 
 def read(usual: MutantCluster, mutation: str) -> MutantResult | None:
-    """The result without any run: killed by lint, or equivalent by argument; None if runs are needed."""
+    """Return a result if lint kills the mutant or it is known to be equivalent. Return None if it must be run."""
     view = usual.view
     plan = replace(usual.plan, exported_steps=usual.plan.steps)
     mutant = mutations.written(mutations.mutated(plan, mutation, view))
@@ -141,7 +148,7 @@ def read(usual: MutantCluster, mutation: str) -> MutantResult | None:
 
 def _rules(plan: Plan, view: ClusterView) -> Counter[str]:
     parts = [plan]
-    if (plan.procedure, plan.verb) == ("documented", "replace"):  # two procedures for lint: a removal, an addition
+    if (plan.procedure, plan.verb) == ("documented", "replace"):  # Lint the removal and the addition separately.
         entries = (at for at, step in enumerate(plan.steps) if isinstance(step, CheckDirectory | CheckStatus | Label))
         middle = next(entries, len(plan.steps))
         out, into = plan.steps[:middle], plan.steps[middle:]
@@ -151,13 +158,13 @@ def _rules(plan: Plan, view: ClusterView) -> Counter[str]:
 
 
 Tell = Callable[[tuple[MutantResult, ...], int], None]
-"""Called after each mutant with all results so far, and the number of mutants."""
+"""A progress callback, called after each result with the results so far and the total number of mutants."""
 
 
 def score(
     subject: Subject, settings: Settings, stopped: Halt = worker_pool.never, tell: Tell = lambda _found, _of: None
 ) -> Score:
-    """The results of a subject's mutants, as far as there is time."""
+    """Test a subject's mutants within the time budget and return the score."""
     where = mutant_clusters(subject)
     there_are = sum(1 for _ in mutations.mutations(where[0].plan, where[0].view))
     over = partial(replace(settings, stopped=stopped).over, settings.clock())
@@ -167,7 +174,7 @@ def score(
 def counted(
     label: str, fates: Iterable[MutantResult], there_are: int, settings: Settings, over: Halt, tell: Tell
 ) -> Score:
-    """The score of the ``fates`` that come until the time is ``over``. The last result for a mutant counts."""
+    """Collect ``fates`` into a score until ``over`` returns true. A mutant's latest result takes precedence."""
     found = dict[str, MutantResult]()
     for fate in fates:
         found[fate.mutation] = fate
@@ -179,5 +186,5 @@ def counted(
 
 
 def sample(mutants: Sequence[T], some: int | None) -> Sequence[T]:
-    """``some`` of the mutants, evenly spread; all for None."""
+    """Return up to ``some`` evenly spaced mutants, or all of them if ``some`` is None."""
     return mutants[:: max(1, len(mutants) // some)][:some] if some else mutants

@@ -1,4 +1,4 @@
-"""``ovnswap gate PROGRAM --mutants``: mistakes in the text of a program, which lint or a run without a fault shows."""
+"""Mutate the source of a program (``ovnswap gate PROGRAM --mutants``), and test it with lint and fault-free runs."""
 
 from __future__ import annotations
 
@@ -23,12 +23,12 @@ from harness.rehearsal.worker_pool import ordered_map
 from harness.util.progress import Notify, discard
 
 NOTHING = {"bash": ":", "sh": ":", "python3": "pass"}
-"""What does nothing, by the program that runs the text."""
+"""The no-op statement for each interpreter."""
 UNREADABLE = re.compile(r"(?i)syntax *error|unexpected|missing separator")
 
 
 def mutants(data: bytes, lines: list[int], nothing: str) -> Iterator[tuple[str, bytes]]:
-    """Each of ``lines`` left out, or after the next one."""
+    """Yield two named mutants for each of ``lines``: one drops the line, and one swaps it with the next line."""
     whole = data.decode(errors="replace").splitlines(keepends=True)
     for at in lines:
         line, after = whole[at - 1], whole[at : at + 1]
@@ -38,8 +38,10 @@ def mutants(data: bytes, lines: list[int], nothing: str) -> Iterator[tuple[str, 
 
 
 def score(subject: Subject, settings: Settings, tell: Tell, notify: Notify = discard) -> Score:
-    """Mutants of the lines that change something, as far as there is time. Raises :class:`BadInput` for a program that
-    can't be run, or goes wrong without a mistake."""
+    """Score mutants of the lines that change the cluster, within the time budget.
+
+    Raise :class:`BadInput` if the original program cannot run, fails or changes nothing.
+    """
     over, path = partial(settings.over, settings.clock()), Path(subject.file)
     case = as_is.case_of(path, subject.base, None, subject.arguments, notify=notify)
     healthy = run(path, case.spec, arguments=subject.arguments)

@@ -1,7 +1,7 @@
-"""A gate's verdict for GitHub: workflow commands that annotate lines, and the summary of a job.
+"""Format the gate's results as GitHub Actions annotations and a job summary.
 
-Sources: GitHub's documentation, "Workflow commands for GitHub Actions" (escapes; a step's summary has at most 1 MiB,
-and one that is larger is not shown at all).
+The escaping rules and the size limit come from GitHub's "Workflow commands for GitHub Actions". GitHub does not show a
+step summary that exceeds 1 MiB.
 """
 
 from __future__ import annotations
@@ -27,12 +27,12 @@ from harness.util.quoting import clean
 from harness.util.tagged_text import has_tag, keep_tags
 
 SUMMARY_LIMIT = 1024 * 1024
-"""Bytes of a step's summary."""
+"""The maximum size of a step summary, in bytes."""
 CUT = "\n\n(cut off here: the summary of a step has at most 1 MiB; the report has all)\n"
 FEW = 3
-"""Lines of a story in an annotation."""
+"""The number of event log lines in an annotation."""
 LONGEST_MESSAGE = 4000
-"""Characters of one annotation: what GitHub shows of it; the summary has the rest."""
+"""The number of characters that GitHub shows in an annotation. The job summary has the full text."""
 
 
 def annotated(all_found: Sequence[GateResult]) -> Iterator[str]:
@@ -67,7 +67,7 @@ def _finding_annotation(found: GateResult, finding: Finding) -> str:
 
 
 def about_program(name: str, lines: Sequence[str], *, failed: bool) -> str:
-    """The annotation for a program that was to be run."""
+    """Return the annotation for a program that the gate ran or tried to run."""
     where = f"file={_property(name)},line=1,title={_property('ovnswap gate: run as it is')}"
     return f"::{'error' if failed else 'notice'} {where}::{_message(chr(10).join(lines)[:LONGEST_MESSAGE])}"
 
@@ -87,7 +87,7 @@ def _property(text: str) -> str:
 
 
 def summary(all_found: Sequence[GateResult], room: int = SUMMARY_LIMIT, programs: Sequence[str] = ()) -> str:
-    """The summary of a job in Markdown, of at most ``room`` bytes. ``programs``: lines about programs that ran."""
+    """Return the job summary as Markdown of at most ``room`` bytes. ``programs`` holds report lines to append."""
     lines = ["## ovnswap gate", ""]
     lines += ["| subject | verdict | runs | survives | longest stall | tolerates nothing | no majority |"]
     lines += ["|---|---|---|---|---|---|---|"]

@@ -1,4 +1,4 @@
-"""A gate's verdict as JUnit XML: a suite for each subject, a case for lint and for each stage, one for each story."""
+"""Format the gate's results as JUnit XML, with one suite per subject and test cases for lint and each stage."""
 
 from __future__ import annotations
 
@@ -12,11 +12,11 @@ from harness.addons.gate.result import GateResult, Story
 from harness.report.rehearsal_text import story_lines
 
 _ILLEGAL = re.compile("[^\t\n\r\x20-\ud7ff\ue000-\ufffd]")
-"""What XML 1.0 can't hold."""
+"""Characters that are replaced to keep the output valid XML 1.0."""
 
 
 def junit(all_found: Sequence[GateResult], programs: Mapping[str, str] = MappingProxyType({})) -> str:
-    """``programs``: what is wrong with each program that was run, "" for nothing."""
+    """Return the JUnit XML report. ``programs`` maps each program that ran to its failure text, or "" if it passed."""
     root = ElementTree.Element("testsuites", name="ovnswap gate")
     for found in all_found:
         root.append(_suite(found))

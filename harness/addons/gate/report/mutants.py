@@ -21,7 +21,7 @@ def _score(score: Score) -> Iterator[str]:
     partial = f", {tried} of them were tried" if tried < score.there_are else ""
     yield f"mutants:    {score.there_are} of {score.label}{partial}"
     yield f"killed:     {score.count(LINT)} by lint, {score.count(RUN)} by runs, {score.count(MONITOR)} by the monitor"
-    killed_by: dict[str, list[MutantResult]] = {}  # a rule, an invariant or an outcome
+    killed_by: dict[str, list[MutantResult]] = {}  # Keyed by rule, invariant or outcome.
     for fate in (one for one in score.fates if one.killed):
         killed_by.setdefault(f"{fate.how}: {fate.by if fate.how == LINT else fate.by.split(':')[0]}", []).append(fate)
     for how, fates in sorted(killed_by.items(), key=lambda pair: (-len(pair[1]), pair[0])):

@@ -25,7 +25,7 @@ from harness.util.quoting import clean
 
 
 def gate_page(all_found: Sequence[GateResult]) -> Page:
-    """The page. The shortest story of each way to fail is run again to record its picture."""
+    """Build the HTML report. If a displayed failure has no timeline yet, rerun its shortest case to record one."""
     lines = [replay_line(found, story.shortest.case) for found in all_found for story in found.stories[:1]]
     several = len(all_found) > 1
     notes, runs = [], []
@@ -49,7 +49,7 @@ def gate_page(all_found: Sequence[GateResult]) -> Page:
     rows = [(name, f"{s.name}: {s.words}", str(s.tried), str(s.bad), "yes" if s.whole else "no") for name, s in tried]
     bad = frozenset(number for number, (_, stage) in enumerate(tried) if stage.bad)
     heads = ("subject", "stage", "runs", "failed", "complete")
-    first = 0 if several else 1  # the first column is left out where it would say the same in each row
+    first = 0 if several else 1  # Omit the first column if there is only one subject.
     stages = Table("Stages", heads[first:], tuple(row[first:] for row in rows), bad)
     return Page(
         title="gate: " + ", ".join(found.subject.label for found in all_found),

@@ -1,4 +1,4 @@
-"""A gate's verdict for people and as data."""
+"""Format the gate's results as human-readable text and as JSON data."""
 
 from __future__ import annotations
 
@@ -21,12 +21,14 @@ from harness.report.rehearsal_text import replay, story_lines, subject, summary_
 from harness.util.quoting import clean
 
 TOLD = MAX_DETAILED_FAILURES
-"""Stories that are told in full; the others are counted."""
+"""The number of failures shown in full. The others are only counted."""
 
 
 def gate_lines(all_found: Sequence[GateResult], *, details: bool = True) -> list[str]:
-    """For each subject its verdict, what comes next, and every way to fail. ``details``: also what happened, and all
-    that was tried."""
+    """Return the report lines with each subject's verdict, suggested next command and failures.
+
+    ``details`` adds the event logs and the statistics of each stage.
+    """
     lines = [line for found in all_found for line in [*_one(found, details=details), ""]]
     more = [] if details else ["more: use -v for the event log, or --report DIR for an HTML timeline"]
     return [*lines[:-1], *more]
@@ -97,7 +99,7 @@ def _finding_line(found: GateResult, finding: Finding, *, details: bool) -> str:
 
 
 def not_run(found: GateResult) -> str:
-    """Why a program was only read."""
+    """Return the line that explains why a program was linted but not run."""
     name = clean(found.subject.file)
     return f"read, not run: {name}: {clean(found.only_read).removeprefix(f'{name} ')}"
 
@@ -107,12 +109,12 @@ def verdict_line(found: GateResult) -> str:
 
 
 def spoken(verdict: str) -> str:
-    """A verdict for people."""
+    """Return the human-readable name of a verdict."""
     return "inconclusive" if verdict == NOTHING else verdict
 
 
 def brief(found: GateResult) -> str:
-    """The reason for the verdict in one sentence: how many runs end badly, and other findings."""
+    """Summarize the reasons for the verdict in one line, including the number of failed runs."""
     bad = sum(story.count for story in found.stories)
     calm = sum(stage.bad for stage in found.stages if stage.name in ("calm", "schedules")) if bad else 0
     parts = [f"{bad or 'none'} of {found.runs} run{'s' * (found.runs != 1)} failed" if found.runs else "not run"]
@@ -145,24 +147,24 @@ def format_metrics(figures: Figures) -> list[str]:
 
 
 def worst(by_shape: Any) -> float:
-    """The largest value of all variants of the cluster."""
+    """Return the largest value across all cluster variants."""
     return max(by_shape.values(), default=0.0)
 
 
 def place_of(found: GateResult, line: int, file: str = "") -> str:
-    """``FILE:LINE`` of a runbook, or of a ``file`` that it calls; the label of one of our procedures."""
+    """Return ``FILE:LINE`` in a runbook or a ``file`` that it calls, or the subject's label if it has no file."""
     return f"{file or found.subject.file}:{line or found.subject.line}" if found.subject.file else found.subject.label
 
 
 def headline(story: Story) -> str:
-    """What goes wrong, how often and where, in one line."""
+    """Describe a failure in one line, including how often and where it occurs."""
     words = re.sub(r"^(\w+: )\d+ s: ", r"\1", clean(story.shortest.reasons[0]))
     only = f"; only with Kube-OVN {story.release} (--kube-ovn names your release)" if story.release else ""
     return f"{story.verdict.value}: {words}; {often(story)}{only}"
 
 
 def often(story: Story) -> str:
-    """How many runs end like ``story``, on how many clusters, in which stages."""
+    """Format the number of runs and clusters with this failure, and the stages in which it occurred."""
     runs = f"{story.count} runs" if story.count > 1 else "1 run"
     where = f" on {story.shapes} clusters" if story.shapes > 1 else ""
     return f"{runs}{where} ({', '.join(story.stages)})"
@@ -183,7 +185,7 @@ def real_lines(story: Story) -> Iterator[str]:
 
 
 def replay_line(found: GateResult, case: Case) -> str:
-    """The command that runs one case again."""
+    """Return the command that replays ``case``."""
     return replay(case, _words(found, case))
 
 

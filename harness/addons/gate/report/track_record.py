@@ -1,4 +1,4 @@
-"""The page of known failures (scenarios/corpus/README.md): for each one, what the procedures do in its situation."""
+"""Generate scenarios/corpus/README.md, which shows how each procedure behaves in each known failure."""
 
 from __future__ import annotations
 
@@ -11,12 +11,12 @@ from harness.rehearsal.corpus import PROCEDURES, Entry
 
 COMMAND = "make track-record"
 HAZARDS = range(1, 39)
-"""Numbers of the ways to get the procedure wrong."""
+"""The numbers of the known hazards, which are mistakes that a procedure can make."""
 BAD = {"stuck", "unsafe"}
 
 TEXT = resources.files(__package__).joinpath("track_record.md").read_text("utf-8")
 NO_BAD_RUN = {int(number): words for number, words in re.findall(r"(?m)^- (\d+): (.*)\.$", TEXT)}
-"""Hazards that end no run badly, with the reason; other tests cover them."""
+"""Hazards that cause no run to fail, with the reason. Other tests cover them."""
 
 _ISSUE = re.compile(r"(?P<repository>[\w.-]+/[\w.-]+)#(?P<number>\d+)")
 _COMMIT = re.compile(r"ovs (?P<commit>[0-9a-f]{9})")
@@ -24,7 +24,7 @@ _HAZARD = re.compile(r"hazard (?P<number>\d+)")
 
 
 def page(entries: Sequence[Entry], reproduced: object = None) -> str:
-    """The whole page, in Markdown. The second argument has no effect; released callers give it."""
+    """Return the document as Markdown. ``reproduced`` is ignored, and exists for backward compatibility."""
     shown = [entry for entry in entries if entry.replays]
     shown.sort(key=lambda entry: (min(hazards(entry), default=len(HAZARDS) + 1), entry.name))
     rows, not_survived = [], []
@@ -52,23 +52,23 @@ def page(entries: Sequence[Entry], reproduced: object = None) -> str:
 
 
 def hazards(entry: Entry) -> list[int]:
-    """Numbers of the hazards that ``entry`` is an example of."""
+    """Return the numbers of the hazards that ``entry`` demonstrates."""
     return [int(match["number"]) for match in map(_HAZARD.fullmatch, entry.sources) if match is not None]
 
 
 def rules(number: int) -> list[str]:
-    """Rules of lint that find hazard ``number`` in a runbook."""
+    """Return the IDs of the lint rules that detect hazard ``number``, formatted as Markdown code."""
     return [f"`{rule.id}`" for rule in RULES if number in rule.hazards]
 
 
 def ends(entry: Entry, procedure: str) -> str:
-    """How ``procedure`` may end in the entry's rehearsals; "-" without any."""
+    """Format the possible outcomes of ``procedure`` in the entry's rehearsals, or return "-" if there are none."""
     found = [one for replay in entry.replays for one in replay.tries if one.procedure == procedure]
     return "; ".join(dict.fromkeys(" or ".join(one.ends) for one in found)) or "-"
 
 
 def _sources(entry: Entry) -> str:
-    """Links to issues and commits; hazards have a column of their own."""
+    """Format the entry's sources, with links to issues and commits. Hazards are listed in a separate column."""
     links = []
     for source in entry.sources:
         if issue := _ISSUE.fullmatch(source):
