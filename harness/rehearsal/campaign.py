@@ -1,7 +1,7 @@
-"""A whole rehearsal: a procedure tried with everything that may go wrong, and what came of it, as one value.
+"""Run a complete rehearsal: test a procedure against the selected faults and collect the results.
 
-:func:`rehearse` is for programs that have a plan. ``ovnswap rehearse`` goes through the same parts by itself, and
-prints.
+:func:`rehearse` is the entry point for programs that already have a plan. ``ovnswap rehearse`` calls the same stages
+directly and prints their progress.
 """
 
 from __future__ import annotations
@@ -38,38 +38,50 @@ from harness.util.signals import Halted, Stop, breakable
 from harness.util.tagged_text import keep_tags
 
 STORIES = 5
-"""Ways to fail that are shrunk and told in full."""
+"""The maximum number of distinct failures that are shrunk and reported with a full trace."""
 SHRINK_RUNS = 40
-"""Runs that may be used to shrink each of them."""
+"""The maximum number of runs for shrinking one failure."""
 RERUN_SHARE = 0.15
-"""The share of the time in which runs are repeated to check that they are deterministic."""
+"""The time allowed for the determinism check without a time budget, as a fraction of the time spent so far."""
 RERUN_SECONDS, RERUN_MOST = 10.0, 20.0
-"""The least and the most seconds for these repeated runs where there is no time budget."""
+"""The minimum and maximum seconds allowed for the determinism check if there is no time budget."""
 SHRINK_SECONDS = 30.0
-"""Seconds in which failures are made smaller where there is no time budget."""
+"""The seconds allowed for shrinking failures if there is no time budget."""
 CONTROL_RUNS = 300
-"""Runs without a procedure with which bad ends are compared."""
+"""The number of control runs (same fault, no procedure) after which no more failures are compared with them."""
 TRIED, REPEATED, SHRUNK = 0.8, 0.9, 0.94
-"""Shares of the time budget at which the trying, the repeated runs, and the shrinking end; the rest is for the
-report."""
+"""The fractions of the time budget at which the main runs, the determinism check and shrinking end.
+
+The remaining time is reserved for the report.
+"""
 COMPARED = 2.0
-"""Seconds that there are at least to compare bad runs that ended as the time was up with what their fault does by
-itself. Until :data:`SHRUNK` that goes before repeated runs and shrinking."""
+"""The minimum seconds allowed for control runs of failures that arrived as the time ran out.
+
+Until :data:`SHRUNK`, these control runs take priority over the determinism check and shrinking.
+"""
 TIMED_PAIRS = 3
 """The number of runs that are timed to estimate the duration of a rehearsal."""
 RUNS_PER_TIMED_RUN = 100
 """A small rehearsal times fewer runs, so that the estimate costs little compared with the rehearsal."""
 LONGEST_PAIRS = 3600.0
-"""Seconds above which a run of all pairs must be given a limit by the user."""
+"""The estimated duration in seconds above which running all pairs requires a limit from the user."""
 INTERRUPTED = receipt.INTERRUPTED
 
 
 @dataclass(frozen=True, slots=True)
 class Words:
-    """How a rehearsal was asked for, to print command lines that repeat it: ``subject`` (``remove NODE``, or a plan's
-    file), the files of ``--from``, ``--node-ips``, the ``node`` of a runbook, and its ``verb`` if it has several
-    procedures. ``own``: a runbook is tried on the cluster that it is written for, which needs no options.
-    ``arguments`` are a program's; ``typed`` is the whole command."""
+    """The arguments of a rehearsal, used to print command lines that reproduce it.
+
+    Attributes:
+        subject: ``remove NODE``, for example, or the name of a plan file.
+        froms: The files passed to ``--from``.
+        node_ips: The value of ``--node-ips``.
+        node: The node that a runbook operates on.
+        verb: The selected procedure, if the runbook contains several.
+        own: Whether a runbook runs on the cluster that it was written for, which requires no options.
+        arguments: The arguments of the rehearsed program.
+        typed: The complete command line.
+    """
 
     subject: str
     froms: tuple[str, ...] = ()
@@ -83,9 +95,15 @@ class Words:
 
 @dataclass(frozen=True, slots=True)
 class Rehearsal:
-    """The result. ``total`` is how many runs there are: fault plans (single faults, or ``pairs`` of them) under
-    ``schedules`` each. ``stopped`` says why not all were tried ("" if all were); ``troubles`` are the faults that were
-    chosen; ``again`` is the result of the repeated runs; ``changing`` has the titles of steps that change something."""
+    """The result of a rehearsal.
+
+    Attributes:
+        total: The number of possible runs: fault plans (single faults or ``pairs``) times ``schedules``.
+        stopped: The reason why the rehearsal is incomplete, or "" if it is complete.
+        troubles: The names of the selected faults.
+        again: The result of the determinism check.
+        changing: The titles of the steps that modify the cluster, by step number.
+    """
 
     case: Case
     digest: str
@@ -110,38 +128,46 @@ class Rehearsal:
 
     @property
     def untried(self) -> list[int]:
-        """The steps that change something, and at which not every kind of fault was tried."""
+        """Return the steps that modify the cluster and were not tested with every selected fault type."""
         tried = self.tally.tried
         return [step for step in sorted(self.changing) if any((step, name) not in tried for name in self.troubles)]
 
     @property
     def verdict(self) -> str:
-        """``passed``, ``failed`` or ``nothing``, as in a receipt."""
+        """Return ``passed``, ``failed`` or ``nothing``, as recorded in a receipt."""
         return receipt.verdict(self.tally, self.again, self.stopped, self.cells)
 
 
 Show = Callable[[Tally, float], None]
-"""Called after each run with all results so far and the seconds since the beginning."""
+"""A callback that receives the accumulated results and the elapsed seconds after each run."""
 
 
 class Watcher:
-    """Is told the progress of a rehearsal. This one ignores it."""
+    """A receiver of progress notifications. This base class ignores them."""
 
     def say(self, words: str) -> None:
-        """Called with what happens now, in one line."""
+        """Receive a one-line progress message."""
 
     def trying(self, runs: int, cells: int) -> AbstractContextManager[Show]:
-        """Called before ``runs`` runs; ``cells`` is the size of the step x fault matrix. The result is called after
-        each run."""
+        """Return a context manager that provides the callback to invoke after each of ``runs`` runs.
+
+        ``cells`` is the size of the step x fault matrix.
+        """
         return nullcontext(lambda tally, seconds: None)
 
 
 @dataclass(frozen=True, slots=True)
 class Request:
-    """The options of a rehearsal. ``named``: whether ``troubles`` were chosen by name; ``plan``: the saved plan that
-    the lab's must be the same as; ``budget`` in seconds; ``pairs``: one of
-    :data:`harness.rehearsal.search.fault_plans.PAIRS`, or "" for single faults; ``schedules`` for each fault plan;
-    ``pool``: an executor to run cases in, instead of own processes."""
+    """The options of a rehearsal.
+
+    Attributes:
+        named: Whether the user selected ``troubles`` by name.
+        plan: A saved plan that the lab's plan must match.
+        budget: The time budget in seconds.
+        schedules: The number of schedules for each fault plan.
+        pairs: One of :data:`harness.rehearsal.search.fault_plans.PAIRS`, or "" for single faults.
+        pool: An executor that runs the cases instead of local worker processes.
+    """
 
     case: Case
     words: Words
@@ -156,11 +182,11 @@ class Request:
     schedules: int = 1
     pairs: str = ""
     began: float = field(default_factory=time.monotonic)
-    """When the command began, on the monotonic clock: the time budget counts from there."""
+    """The start time of the command on the monotonic clock. The time budget is measured from it."""
     pool: Executor | None = None
 
     def until(self, share: float) -> float | None:
-        """When this share of the time budget is over; None where there is none."""
+        """Return the monotonic time at which fraction ``share`` of the budget is spent, or None without a budget."""
         return None if self.budget is None else self.began + self.budget * share
 
     @property
@@ -170,8 +196,11 @@ class Request:
 
 @dataclass(frozen=True, slots=True)
 class Cases:
-    """The cases to try: ``total`` of them, perhaps too many to hold in memory. ``places`` is how many the procedure
-    has; ``troubles`` are the names of all faults; ``changing`` has the titles of steps that change something."""
+    """The cases of a rehearsal. ``each`` may be lazy, because ``total`` cases may not fit in memory.
+
+    ``places`` is the number of injection points, and ``troubles`` names the selected faults. ``changing`` holds the
+    titles of the steps that modify the cluster.
+    """
 
     each: Iterable[Case]
     total: int
@@ -183,7 +212,7 @@ class Cases:
 
     @classmethod
     def of(cls, asked: Request, surveyed: Sequence[Place]) -> Cases:
-        """Single faults or pairs of them, under every schedule, so that the first runs show the whole procedure."""
+        """Build the single or paired faults for every schedule, ordered so that early runs cover all steps."""
         case, sources = asked.case, fault_plans.schedules(asked.schedules, asked.case.seed)
         singles = single_faults.single_faults(case, surveyed, asked.troubles)
         matrix = len(cells(singles))
@@ -197,7 +226,7 @@ class Cases:
         return cls(cases, len(cases), matrix, len(surveyed), names, changing)
 
     def first(self, runs: int | None) -> Cases:
-        """At most ``runs`` cases."""
+        """Return a copy that is limited to the first ``runs`` cases. None means no limit."""
         return replace(self, each=islice(self.each, runs), total=min(runs or self.total, self.total))
 
 
@@ -215,16 +244,23 @@ def rehearse(
     executor: Executor | None = None,
     watch: Show | None = None,
 ) -> Rehearsal:
-    """Try ``plan`` in the simulator with one fault at a time, each at each place of each step.
+    """Rehearse ``plan`` in the simulator, injecting one fault per run at each injection point of each step.
 
-    ``cluster`` is the lab, which must be one that the plan fits. ``faults`` are names (default: all); ``runs`` and
-    ``seconds`` bound it, and the first runs show the whole procedure. ``schedules``, ``pairs`` and ``seed`` are as for
-    ``ovnswap rehearse``. The work is done in ``jobs`` processes (default: one for each processor), or by any
-    ``executor``; some runs are made once more in other processes, so a script that calls this needs
-    ``if __name__ == "__main__":``. ``watch`` hears of each run.
+    The determinism check repeats some runs in new processes, so a calling script needs an ``if __name__ ==
+    "__main__":`` guard. ``schedules``, ``pairs`` and ``seed`` correspond to the options of ``ovnswap rehearse``.
 
-    Raises :class:`harness.errors.BadInput` for what does not fit together, and :class:`harness.errors.PlanStale` for a
-    plan that is for another cluster.
+    Args:
+        cluster: The lab to run on. It must match the plan.
+        faults: The names of the faults to inject (default: all).
+        runs: The maximum number of runs. The earliest runs are spread across the whole procedure.
+        seconds: The time budget.
+        jobs: The number of worker processes (default: one per CPU).
+        executor: An executor to use instead of local worker processes.
+        watch: A callback that is invoked after each run.
+
+    Raises:
+        harness.errors.BadInput: The arguments are invalid or inconsistent.
+        harness.errors.PlanStale: The plan was created for a different cluster.
     """
     for name, number in {"runs": runs, "seconds": seconds, "schedules": schedules, "jobs": jobs}.items():
         if number is not None and not number > 0:
@@ -265,17 +301,20 @@ class _Calling(Watcher):
 
 
 def wanted_by(plan: Plan) -> Wanted:
-    """How ``plan`` is used: ours are planned anew once something has changed, others are typed as they are."""
+    """Return the request that runs ``plan``. Built-in procedures are replanned after a change; others run as is."""
     ours = plan.procedure in ("guarded", "documented")
     return replace(Wanted.like(plan), saved=replace(plan, bound=None)) if ours else Wanted.exactly(plan)
 
 
-# -- the parts, in their order ----------------------------------------------------------------------------------------
+# -- Stages, in execution order --
 
 
 def check_plan(asked: Request) -> str:
-    """Which plan is rehearsed: the digest that ``ovnswap plan`` prints. Raises :class:`BadInput` as plan does, and
-    PlanStale if a saved plan is for another cluster than the lab."""
+    """Validate the plan to rehearse and return its digest, as printed by ``ovnswap plan``.
+
+    Raises :class:`BadInput` in the same cases as ``ovnswap plan``, and :class:`PlanStale` if a saved plan does not
+    match the lab.
+    """
     case, saved = asked.case, asked.plan
     with closing(opened(case)) as lab:
         view = lab.view()
@@ -315,7 +354,7 @@ def _check_baseline(case: Case) -> None:
 
 
 def check_targets(saved: Plan, view: ClusterView) -> None:
-    """Raises PlanStale if the lab in ``view`` lacks a node that a saved plan is for."""
+    """Raise :class:`PlanStale` if a target node of the saved plan is not in the lab."""
     for target in (saved.old, saved.new):
         if target is not None and target.misplaced(view):
             raise PlanStale(
@@ -326,8 +365,10 @@ def check_targets(saved: Plan, view: ClusterView) -> None:
 
 
 def prepare(asked: Request, watcher: Watcher) -> Cases:
-    """Find the places of the procedure, and all cases. Raises :class:`BadInput` for a fault that the lab can't have,
-    and for more pairs than anybody waits for."""
+    """Find the procedure's injection points and build the cases.
+
+    Raises :class:`BadInput` if the lab does not support a requested fault, or if running all pairs would take too long.
+    """
     if asked.backend != "sim":
         asked = replace(asked, troubles=able(asked, watcher))
     started = time.process_time()
@@ -342,7 +383,7 @@ def prepare(asked: Request, watcher: Watcher) -> Cases:
 
 
 def carry_out(asked: Request, digest: str, cases: Cases, stop: Stop, watcher: Watcher) -> Rehearsal:
-    """Try the cases, run a sample again, and make what failed smaller, until ``stop`` says so."""
+    """Run the cases, repeat a sample to check determinism, and shrink the failures. ``stop`` can end any stage."""
     tally, sample, began = Tally(), determinism.Sample(), time.monotonic()
     stop.limit(asked.until(TRIED))
     stopped = _try(asked, cases.first(asked.runs), tally, sample, stop, watcher)
@@ -353,7 +394,7 @@ def carry_out(asked: Request, digest: str, cases: Cases, stop: Stop, watcher: Wa
         stop.limit(asked.until(REPEATED))
         repeated = _again(asked, sample, time.monotonic() - began, stop, watcher)
         stop.limit(asked.until(SHRUNK) or time.monotonic() + SHRINK_SECONDS)
-        with suppress(Halted), breakable():  # failures that there is no time for stay as they are
+        with suppress(Halted), breakable():  # If time runs out, the remaining failures are not shrunk.
             for failing in takewhile(lambda _: not stop(), tally.failing[:STORIES]):
                 failing.shortest = shrink.shrink(failing.shortest, runs=SHRINK_RUNS, halt=stop).summary
     return Rehearsal(
@@ -398,7 +439,7 @@ def _check_limit(asked: Request, cases: Cases) -> None:
 
 
 def spoken(seconds: float) -> str:
-    """``40 s``, ``12 min``, ``3 hours``, ``9 days``."""
+    """Format a duration, for example as ``40 s``, ``12 min``, ``3 hours`` or ``9 days``."""
     for size, unit in ((86400, "days"), (3600, "hours"), (60, "min")):
         if seconds >= 2 * size:
             return f"{seconds / size:.0f} {unit}"
@@ -406,8 +447,11 @@ def spoken(seconds: float) -> str:
 
 
 def able(asked: Request, watcher: Watcher) -> tuple[NamedFault, ...]:
-    """The faults that real servers can have here. Raises :class:`BadInput` if none is left, or one that was named is
-    missing."""
+    """Return the selected faults that the real backend supports on this machine.
+
+    Raises :class:`BadInput` if a fault that was selected by name is unsupported. Other unsupported faults are skipped
+    with a note.
+    """
     with closing(executors.create(asked.backend, asked.case.spec)) as lab:
         faults = lab.faults
     able = tuple(trouble for trouble in asked.troubles if trouble.kinds <= faults)
@@ -420,7 +464,7 @@ def able(asked: Request, watcher: Watcher) -> tuple[NamedFault, ...]:
 
 
 def _try(asked: Request, cases: Cases, tally: Tally, sample: determinism.Sample, stop: Stop, watcher: Watcher) -> str:
-    """Run the cases, and say when the first round is over; returns why it stopped early, or ""."""
+    """Run the cases and report the end of the first round. Return why the result is incomplete, or ""."""
     began, controls, first_round = time.monotonic(), Controls(), True
     killed, lost, late = "", list[str](), list[RunSummary]()
     with watcher.trying(cases.total, cases.cells) as show:
@@ -466,8 +510,10 @@ def _try(asked: Request, cases: Cases, tally: Tally, sample: determinism.Sample,
 
 
 def _compared(summary: RunSummary, controls: Controls, stop: Stop) -> RunSummary | None:
-    """``summary`` as ``controls`` judge it; None if there is no time for control runs, or there were too many. Only a
-    bad one needs them."""
+    """Compare a failed run with control runs and return the resulting summary. Other runs are returned unchanged.
+
+    Return None if the time or the limit on control runs is exhausted.
+    """
     if not summary.bad:
         return summary
     if not stop() and controls.made < CONTROL_RUNS:
@@ -477,7 +523,7 @@ def _compared(summary: RunSummary, controls: Controls, stop: Stop) -> RunSummary
 
 
 def _again(asked: Request, sample: determinism.Sample, took: float, stop: Stop, watcher: Watcher) -> DeterminismCheck:
-    """Repeat a sample of the runs in other processes, in the time that is left for it."""
+    """Repeat a sample of the runs in new processes, within the time allowed for the determinism check."""
     known = sample.known()
     if not known:
         return DeterminismCheck()

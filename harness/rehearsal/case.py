@@ -1,6 +1,6 @@
-"""One rehearsal as data: which procedure, on which cluster, with which faults at which places.
+"""The description of one run: the procedure, the cluster, and the faults with their injection points.
 
-Small and made of plain values, so that it can be sent to a worker, shrunk, and written as a command line.
+A case is small and contains only plain values, so it can be sent to a worker, shrunk and printed as a command line.
 """
 
 from __future__ import annotations
@@ -18,9 +18,14 @@ from harness.tape import Edit, Source, Tape, Turn
 
 
 class Position(Enum):
-    """When in a step a fault comes: BEFORE it looks at anything, DURING it (its first change was just accepted), or
-    AFTER it is done. ELECTED is the next election of a leader after the step has begun, in the database that the step
-    is about (in any, if it is about none), before other servers hear of the new leader."""
+    """The point within a step at which a fault is injected.
+
+    - BEFORE: before the step queries the cluster.
+    - DURING: immediately after the step's first change is accepted.
+    - AFTER: after the step completes.
+    - ELECTED: at the first leader election after the step starts, before other servers learn of the new leader.
+      Only elections in the step's database count. If the step has no database, any election counts.
+    """
 
     BEFORE = "before"
     DURING = "during"
@@ -35,9 +40,11 @@ _HIT = re.compile(
 
 @dataclass(frozen=True, slots=True)
 class PlannedFault:
-    """A fault at one place: the step's number in the plan (from 1), the position in it, and the node. The node is a
-    name or a role (:data:`harness.rehearsal.faults.catalogue.ROLES`), which is resolved when the fault comes; "" if the
-    fault is the operator's."""
+    """A fault and its injection point. ``step`` is the step's number in the plan, starting at 1.
+
+    ``node`` is a node name or a role (:data:`harness.rehearsal.faults.catalogue.ROLES`). Roles are resolved at
+    injection time. For operator faults, ``node`` is "".
+    """
 
     step: int
     position: Position
@@ -49,7 +56,7 @@ class PlannedFault:
 
     @classmethod
     def parse(cls, text: str) -> PlannedFault:
-        """Read ``12:during:crash@NODE`` back. Raises :class:`BadInput` for anything else."""
+        """Parse a string such as ``12:during:crash@NODE``. Raises :class:`BadInput` if it is invalid."""
         match = _HIT.fullmatch(text)
         if match is None:
             raise BadInput(f"{text!r} is no place for a fault", todo="STEP:before|during|after|elected:FAULT[@NODE]")
@@ -66,12 +73,16 @@ class PlannedFault:
 
 @dataclass(frozen=True, slots=True)
 class Case:
-    """``wanted`` is run on a cluster by ``spec``; ``seed`` draws delays and orders (None: the happy schedule).
+    """The inputs of one run: the procedure ``wanted`` runs on the cluster ``spec`` with the faults ``hits``.
 
-    ``mutation`` puts a mistake into the procedure (:mod:`harness.procedures.mutations`). ``pace``: cluster seconds in
-    which the operator reads, after each step. ``moved``: at the beginning another member than the first of NODE_IPS
-    leads. ``depth``, ``edits`` and ``turns`` say more of the schedule (:class:`harness.tape.Source`). ``core``: faults
-    last, and at the end only a core that is drawn is healed (:mod:`harness.rehearsal.faults.partial_heal`).
+    Attributes:
+        seed: The seed for random delays and orderings. None selects the default schedule.
+        mutation: A bug to inject into the procedure (:mod:`harness.procedures.mutations`).
+        pace: The cluster seconds that the operator spends reading after each step.
+        moved: Whether the initial leader is a member other than the first in NODE_IPS.
+        depth, edits, turns: Further parameters of the schedule (:class:`harness.tape.Source`).
+        core: Whether faults persist until the end, when only a random subset of the nodes is healed
+            (:mod:`harness.rehearsal.faults.partial_heal`).
     """
 
     wanted: Wanted
@@ -91,21 +102,21 @@ class Case:
         return Source(self.seed, self.depth, self.edits, self.turns)
 
     def tape(self) -> Tape:
-        """A new tape for one run."""
+        """Create the tape for one run of this case."""
         return Tape.of(self.source)
 
     def under(self, source: Source) -> Case:
-        """The same under another schedule."""
+        """Return a copy of this case that uses the schedule ``source``."""
         return replace(self, seed=source.seed, depth=source.depth, edits=source.edits, turns=source.turns)
 
     @property
     def leaver(self) -> str:
-        """The node that is taken out, "" if none is."""
+        """Return the name of the node being removed, or "" if there is none."""
         return self.wanted.node if self.wanted.verb in ("remove", "replace") else ""
 
     @property
     def newcomer(self) -> str:
-        """The node that comes in, "" if none does."""
+        """Return the name of the joining node, or "" if there is none."""
         return {"add": self.wanted.node, "readdress": self.wanted.node, "replace": self.wanted.spare}.get(
             self.wanted.verb, ""
         )

@@ -1,20 +1,21 @@
-"""Control runs: the same fault on a cluster at rest, where no procedure is at work.
+"""Control runs, which inject the same fault into an idle cluster where no procedure is running.
 
-A member of three that loses its disk comes back beside its own ghost, whatever anybody types. A bad end that also comes
-without a procedure is laid to the fault: it counts neither as survived nor as the procedure's failure, and is reported
-by itself. A run is laid to its fault only if
+Some faults cause a failure regardless of the procedure. For example, if one of three members loses its disk, it rejoins
+with a new server ID and leaves a stale member behind. Such a failure is attributed to the fault. It counts as neither a
+pass nor a failure of the procedure, and is reported separately. Attribution requires a run with exactly one fault, and
+one of these conditions:
 
-* it had one fault, on a node that had a part in ovn-central, and
-* the same fault, on a node of the same role in a cluster at rest, breaks every property that the run broke; or
-* the cluster began in trouble, and the same fault does as much there while nobody changes anything; or
-* the fault took or put back a disk, and does as much when the recovery is over; or
-* the fault was automation that came when ovn-central was done, and only its clients were still to be told; or
-* all that is wrong is that another operator paused a rollout which the procedure neither pauses nor resumes; or
-* all that is wrong is that automation kicked while a kick of the procedure was under way.
+* The node had a role in ovn-central. In an idle cluster, the same fault on a node with that role violates every
+  property that the run violated.
+* The cluster was unhealthy at the start, and the fault does the same damage to it without a procedure.
+* The fault wiped or reverted a disk, and does the same damage after the recovery has finished.
+* The fault was automation that acted after the change to ovn-central, when only the clients remained to be updated.
+* The only problem is that another operator paused a rollout that the procedure neither pauses nor resumes.
+* The only problem is that automation kicked a member while the procedure's kick was in progress.
 
-The cluster at rest has the size that the procedure found or the one that it leaves: the smaller of the two that has at
-least as many members as ran when the fault came. So a procedure that stops more members than it removes is not excused
-by what happens to a smaller cluster.
+The idle cluster has the size from either before or after the procedure. The smaller size is used if it covers all
+members that were running at injection time. A procedure that stops more members than it removes is therefore not
+exempted by the behavior of a smaller cluster.
 """
 
 from __future__ import annotations
@@ -46,55 +47,61 @@ from harness.util.tagged_text import has_tag
 
 LOOKS = Plan("control", "look", None, None, (ListPods(),), order="nothing is changed")
 SCHEDULES: tuple[tuple[int | None, bool], ...] = ((None, False), (None, True), (1, False), (1, True))
-"""Schedules of the control runs: a seed, and whether leadership was moved away from the first member before."""
+"""The schedules of control runs. Each is a seed and whether leadership is first moved away from the first member."""
 CHANGES = {"remove": -1, "add": 1}
-"""What a verb does to the number of members."""
+"""The change in member count for each verb."""
 AFTERWARDS = (fault_catalogue.OperatorFault.KICKS, *AT_ONCE)
-"""Automation and people that come whether or not a procedure is at work."""
+"""Actions of automation and other operators that can occur whether or not a procedure is running."""
 
 FOLLOWS = {"S15": ("S17", "S18", "P14")}
-"""Properties that a violation may bring along. With two clusters (S15) each lacks rows of the other, and chance decides
-which of them a client notices."""
+"""Secondary violations that a violation can cause.
+
+After a split into two clusters (S15), each lacks rows of the other. Which symptom a client observes is
+nondeterministic.
+"""
 
 Control = tuple[FaultContext, RunSummary]
 
 
 class Controls:
-    """Makes control runs when they are needed, in the simulator and in this process, and remembers them.
+    """A cache of control runs, which are run on demand in the simulator in this process.
 
-    ``run`` rehearses a case; tests replace it.
+    ``run`` runs one case. Tests can replace it.
     """
 
     def __init__(self, run: Callable[[Case], RunSummary] = single_run.run) -> None:
         self._run = run
         self.made = 0
         self._known: dict[tuple[ClusterSpec, str], tuple[list[Control], list[Case]]] = {}
-        """Control runs that ended badly, and the cases of the control runs that can still be made."""
+        """The failed control runs and the cases not run yet, by cluster and fault."""
         self._afterwards: dict[Case, RunSummary] = {}
 
     def judged(self, summary: RunSummary) -> RunSummary:
-        """``summary``, or, if its bad end is laid to the fault, a copy with the verdict LAID and the reason first."""
+        """Return ``summary``, or a copy with the verdict LAID if the failure is attributed to the fault.
+
+        The explanation becomes the copy's first reason.
+        """
         reason = self.reason(summary)
         return replace(summary, verdict=Verdict.LAID, reasons=(reason, *summary.reasons)) if reason else summary
 
     def reason(self, summary: RunSummary) -> str:
-        """Why a bad end is laid to the fault, in words; "" if it is not."""
+        """Return why the run's failure is attributed to the fault, or "" if it is not."""
         case = summary.case
         if not summary.bad or len(case.hits) != 1 or len(summary.moments) != 1:
             return ""
         if any(has_tag(reason, ProblemKind.LAST_COPY_DESTROYED) for reason in summary.reasons):
-            return ""  # that was an act of the procedure
+            return ""  # The procedure destroyed the copy, not the fault.
         hit, moment = case.hits[0], summary.moments[0]
         trouble = fault_catalogue.named(hit.trouble)
         if trouble.hands is not None:
             if all(has_tag(reason, ProblemKind.KICK_BY_AUTOMATION) for reason in summary.reasons):
                 return f"{hit.trouble} kicks a member while a kick is under way, which nobody can foresee"
             steps = _steps(replace(case, hits=()))
-            if trouble.hands is fault_catalogue.OperatorFault.HOLDS:  # the step before the rollout is let go for good
+            if trouble.hands is fault_catalogue.OperatorFault.HOLDS:  # Find the step before the rollout's final resume.
                 settled = [number for number, step in enumerate(steps) if isinstance(step, ResumeRollout)]
                 if not settled and broken_by(summary) == [RolloutRestored.id]:
                     return f"{hit.trouble} pauses a rollout that the procedure does not use or change"
-            else:  # the step that sees ovn-central in order for the last time
+            else:  # Find the last step that verifies the health of ovn-central.
                 settled = [number for number, step in enumerate(steps, 1) if isinstance(step, AwaitInOrder)]
             late = (moment.over or hit.step > max(settled, default=len(steps))) and trouble.hands in AFTERWARDS
             return f"{hit.trouble} comes when the members are changed, and would do the same later" if late else ""
@@ -107,14 +114,15 @@ class Controls:
                 return f"{hit.trouble} does the same to the lost cluster, without a recovery"
             return ""
         size = size_like(case, moment)
-        # With such an old file the server can't join the cluster of today, as if it had none.
+        # Such an old file cannot be used to join the current cluster, so it is equivalent to an empty disk.
         is_useless = hit.node in (case.newcomer, "newcomer") or recovers
         same = "wipe" if hit.trouble == "stale-disk" and is_useless else hit.trouble
         at_rest = replace(case.spec, members=size, spares=0, nodes=(), ids=(), down=(), files=(), begin=())
         if self._is_as_bad(summary, moment, at_rest, same):
             what = hit.trouble if same == hit.trouble else f"{hit.trouble} (empty, so like {same})"
             return f"{what} does the same to {size} members at rest, without a procedure"
-        # Where it has begun in trouble, it could spare less. A lost majority would excuse everything.
+        # An initially unhealthy cluster tolerates fewer failures, so compare with it too. Skip recoveries, because a
+        # cluster without quorum would exempt every failure.
         has_majority = bool(case.spec.begin) and case.wanted.verb != "recover"
         if has_majority and self._is_as_bad(summary, moment, case.spec, hit.trouble):
             return f"{hit.trouble} does the same to the cluster as it was, without a procedure"
@@ -123,12 +131,12 @@ class Controls:
         return ""
 
     def _is_as_bad(self, summary: RunSummary, moment: FaultContext, spec: ClusterSpec, trouble: str) -> bool:
-        """Whether the fault ``trouble`` does as much to a cluster by ``spec`` that nobody changes."""
+        """Return whether the fault ``trouble`` does the same damage to the cluster ``spec`` without a procedure."""
         controls = self._controls(spec, trouble)
         return any(alike(summary, moment, found) and as_bad(summary, control) for found, control in controls)
 
     def _as_bad_afterwards(self, summary: RunSummary) -> bool:
-        """Whether the run ends as badly if the same fault comes after the last step."""
+        """Return whether the run fails in the same way if the fault is injected after the last step."""
         calm = replace(summary.case, hits=())
         hit = replace(summary.case.hits[0], step=len(_steps(calm)), position=Position.AFTER)
         control = self._afterwards.get(case := replace(calm, hits=(hit,)))
@@ -144,7 +152,7 @@ class Controls:
         known, left = self._known.setdefault((spec, trouble), ([], cases))
         yield from [*known]
         while left:
-            summary = self._run(left[0])  # one that is broken off stays there, for the next time
+            summary = self._run(left[0])  # Keep the case queued until it finishes, so an interrupted run is retried.
             self.made += 1
             del left[0]
             if summary.bad and summary.moments:
@@ -158,7 +166,7 @@ def _steps(case: Case) -> tuple[Step, ...]:
 
 
 def case_at_rest(spec: ClusterSpec, trouble: str, node: str, *, seed: int | None = None, moved: bool = False) -> Case:
-    """The case of a control run: the fault ``trouble`` on ``node``, while the operator only lists pods."""
+    """Return a control case that injects ``trouble`` on ``node`` while the operator only lists pods."""
     hits = (PlannedFault(1, Position.BEFORE, trouble, node),)
     return Case(Wanted("control", "look", "", given=LOOKS), spec, hits, seed=seed, moved=moved)
 
@@ -184,8 +192,8 @@ def _case_with_split_leaders(spec: ClusterSpec, trouble: str, node: str) -> Case
 
 
 def size_like(case: Case, moment: FaultContext) -> int:
-    """How many members the cluster at rest has that a run of ``case`` is compared with at ``moment``."""
-    if case.wanted.verb == "recover":  # what is left, which may be a single copy
+    """Return the size of the idle cluster to compare with a run of ``case`` whose fault occurred at ``moment``."""
+    if case.wanted.verb == "recover":  # Use the surviving members, which may be a single copy.
         return max(1, moment.running)
     before = case.spec.members
     sizes = sorted({before, before + CHANGES.get(case.wanted.verb, 0)})
@@ -193,15 +201,20 @@ def size_like(case: Case, moment: FaultContext) -> int:
 
 
 def alike(summary: RunSummary, moment: FaultContext, other: FaultContext) -> bool:
-    """Whether the node had the same role in both runs. If the run founded a second cluster, the node must be first in
-    NODE_IPS in both, as no other node can do that."""
+    """Return whether the affected node had the same role in both runs.
+
+    If the run bootstrapped a second cluster, both runs must also agree on whether the node was first in NODE_IPS. Only
+    the first node can bootstrap a cluster.
+    """
     founded = "S15" in broken_by(summary)
     return moment.role == other.role and (not founded or moment.first == other.first)
 
 
 def as_bad(summary: RunSummary, control: RunSummary) -> bool:
-    """Whether the control run ends as badly in the same way: everything that the run broke is broken there too, and so
-    is what the run's first reason says."""
+    """Return whether the control run fails in the same way, and at least as severely.
+
+    It must violate every property that the run violated, and one of its reasons must match the run's first reason.
+    """
     if summary.verdict is Verdict.UNSAFE and control.verdict is not Verdict.UNSAFE:
         return False
     told = {kind_of(reason) for reason in control.reasons}

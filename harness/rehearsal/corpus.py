@@ -1,13 +1,14 @@
-"""The corpus: every known failure as a file, with its source and what must come of it when it is replayed.
+"""Load the corpus of known failures. Each file records a failure's sources and the expected result of replaying it.
 
-A file is JSON and is named for people. ``replays`` says how it is shown; a file without any says ``why`` not:
+The files are JSON and have descriptive names. ``replays`` lists the ways to reproduce the failure. A file without
+replays gives the reason in ``why``. The kinds of replay are:
 
-* ``rehearsal``: a case (:class:`harness.rehearsal.case.Case`) for the documented and for the guarded procedure, with
-  the ends that each may come to.
-* ``conformance``: cases of ``tests/conformance`` that play it on bare servers, real and modelled.
-* ``test``: tests of this repository that bring it about.
-* ``proof``: bounds within which the configuration model must, or must not, break.
-* ``runbook``: a page or a script, and what ``ovnswap lint`` must say of it.
+* ``rehearsal``: a case (:class:`harness.rehearsal.case.Case`) for the documented and the guarded procedure, with the
+  allowed outcomes of each.
+* ``conformance``: cases in ``tests/conformance`` that reproduce it on standalone servers, both real and simulated.
+* ``test``: tests in this repository that reproduce it.
+* ``proof``: bounds within which the configuration model must, or must not, find a violation.
+* ``runbook``: a document or script, and the expected result of ``ovnswap lint``.
 """
 
 from __future__ import annotations
@@ -28,7 +29,7 @@ from harness.rehearsal.case import Case, PlannedFault
 from harness.util.bounded_read import MIB, read_bounded
 
 FORMAT = 1
-"""Rises when a field changes its meaning."""
+"""The file format version. Increment it when the meaning of a field changes."""
 PROCEDURES = ("documented", "guarded")
 ENDS = ("done", "refused", "void", "stuck", "unsafe")
 BACKENDS = ("sim", "ovsdb")
@@ -50,7 +51,7 @@ KINDS = tuple(_FIELDS)
 
 @dataclass(frozen=True, slots=True)
 class Try:
-    """One procedure's run of a rehearsal: how it may end, and what a reason must say, as a regular expression."""
+    """A replay of one procedure. ``ends`` lists the allowed outcomes, and a reason must match the regex ``says``."""
 
     procedure: str
     case: Case
@@ -60,7 +61,7 @@ class Try:
 
 @dataclass(frozen=True, slots=True)
 class Replay:
-    """``fields`` are the file's; ``tries`` are a rehearsal's."""
+    """One way to reproduce a failure. ``fields`` holds the raw JSON fields. Only rehearsals have ``tries``."""
 
     kind: str
     backends: tuple[str, ...]
@@ -70,7 +71,7 @@ class Replay:
 
 @dataclass(frozen=True, slots=True)
 class Entry:
-    """A known failure. ``name`` is its file's, ``why`` says why nothing here can show it ("" if something can)."""
+    """A known failure. ``name`` is the file's stem. ``why`` explains why it cannot be replayed, or is "" if it can."""
 
     name: str
     title: str
@@ -80,17 +81,17 @@ class Entry:
     why: str
 
     def backends(self) -> tuple[str, ...]:
-        """Where it is replayed."""
+        """Return the backends on which this entry is replayed."""
         return tuple(name for name in BACKENDS if any(name in replay.backends for replay in self.replays))
 
 
 def load(directory: Path) -> tuple[Entry, ...]:
-    """Every file of ``directory``, by name. Raises :class:`BadInput` naming the file in which something is wrong."""
+    """Load all entries in ``directory``, sorted by name. Raises :class:`BadInput`, naming the invalid file."""
     return tuple(read(path) for path in sorted(directory.glob("*.json")))
 
 
 def read(path: Path) -> Entry:
-    """One file. Raises :class:`BadInput`."""
+    """Load one entry. Raises :class:`BadInput` if the file is invalid."""
     try:
         data = json.loads(read_bounded(path, 16 * MIB, "a corpus entry").decode())
         _known(data, _ENTRY, "an entry")
@@ -134,7 +135,7 @@ def _try(data: Mapping[str, Any], procedure: str) -> Try:
         raise ValueError(f"ends {ends}")
     wanted = Wanted(procedure, data["verb"], data["node"], data.get("with", ""), values.get("acceptStall", False))
     cluster = spec(data.get("cluster", {}))
-    if "steps" in values:  # that somebody typed, in their order
+    if "steps" in values:  # The entry lists manually executed steps, in order.
         targets = {node: Target(node, cluster.address(node)) for node in (wanted.node, wanted.spare) if node}
         old = targets[wanted.node] if wanted.verb != "add" else None
         new = targets.get(wanted.spare) or (targets[wanted.node] if wanted.verb == "add" else None)
@@ -153,7 +154,7 @@ def _try(data: Mapping[str, Any], procedure: str) -> Try:
 
 
 def spec(data: Mapping[str, Any]) -> ClusterSpec:
-    """The cluster of an entry. Raises ValueError for a field that clusters don't have."""
+    """Build the cluster specification of an entry. Raises ValueError for an unknown field."""
     _known(data, _CLUSTER, "a cluster")
     major, minor = map(int, data.get("kubernetes", ".".join(map(str, EXAMPLE_VERSIONS.kubernetes))).split("."))
     usual = ClusterSpec()
@@ -172,7 +173,7 @@ def spec(data: Mapping[str, Any]) -> ClusterSpec:
 
 
 def tries(entries: tuple[Entry, ...], backend: str) -> Iterator[tuple[str, Try]]:
-    """(a name for people, what to run) of every rehearsal that ``backend`` can show."""
+    """Yield a readable name and the run for every rehearsal that can be replayed on ``backend``."""
     for entry in entries:
         for number, replay in enumerate(entry.replays, start=1):
             for one in replay.tries if backend in replay.backends else ():

@@ -1,4 +1,4 @@
-"""``--dask``: the workers of a Dask cluster make the runs."""
+"""Support for ``--dask``, which runs cases on the workers of a Dask cluster."""
 
 from __future__ import annotations
 
@@ -11,12 +11,16 @@ from harness.errors import BadInput
 from harness.util import extras
 
 CONNECTING_TIME = 10.0
-"""Seconds in which the scheduler must answer."""
+"""The timeout in seconds for connecting to the scheduler."""
 
 
 @contextmanager
 def workers(address: str) -> Iterator[Executor]:
-    """The workers of the scheduler at ``address``. Raises :class:`BadInput` if there are none that can make runs."""
+    """Connect to the Dask scheduler at ``address`` and yield an executor for its workers.
+
+    Raises :class:`BadInput` if Dask is missing, the scheduler is unreachable or has no workers, or a worker lacks this
+    version of ovnswap.
+    """
     try:
         from distributed import Client
     except ImportError:

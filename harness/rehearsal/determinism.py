@@ -1,6 +1,6 @@
-"""Checks that rehearsals are deterministic: every failure and a sample of the passes are run again in new processes.
+"""Check that rehearsals are deterministic by repeating every failure and a sample of passes in new processes.
 
-These draw another hash seed, so that the order of their sets differs (unless PYTHONHASHSEED sets it for all).
+Each new process has a different hash seed, and so a different set iteration order, unless PYTHONHASHSEED is set.
 """
 
 from __future__ import annotations
@@ -17,9 +17,9 @@ from harness.rehearsal.single_run import RunSummary
 from harness.rehearsal.worker_pool import Halt, WorkerKilled
 
 PASS_SAMPLE = 100
-"""One of this many passes is run again."""
+"""The sampling interval for passing runs: about one in this many is repeated."""
 MAX_SAMPLE = 5000
-"""The most cases that are kept for another run: more than there is ever time for."""
+"""The number of cases kept when the sample is trimmed. This is more than there is time to repeat."""
 FOREVER = 1e9
 
 Known = tuple[Case, str]
@@ -28,7 +28,7 @@ Known = tuple[Case, str]
 
 @dataclass(frozen=True, slots=True)
 class Mismatch:
-    """A case that gave another result the second time: a fault of the simulator, whatever the run showed."""
+    """A case whose second run gave a different result. This is a simulator bug, regardless of the verdict."""
 
     case: Case
     first: str
@@ -37,8 +37,11 @@ class Mismatch:
 
 @dataclass(frozen=True, slots=True)
 class DeterminismCheck:
-    """The result of the check. ``chosen`` runs were to be repeated, ``run`` were (fewer if time ran out, and then a
-    fair sample), and ``differing`` gave another result."""
+    """The result of the determinism check.
+
+    ``chosen`` runs were selected and ``run`` were repeated. If time ran out, the repeated runs are an unbiased subset.
+    ``differing`` lists those with a different result.
+    """
 
     chosen: int = 0
     run: int = 0
@@ -50,8 +53,10 @@ class DeterminismCheck:
 
 
 class Sample:
-    """Collects the runs that are to be repeated. ``chosen`` counts them; :meth:`known` lists them in a random but fixed
-    order, so that the first ones are a fair sample."""
+    """A collection of runs to repeat. ``chosen`` is their count.
+
+    :meth:`known` returns them in a fixed pseudorandom order, so any prefix is an unbiased sample.
+    """
 
     def __init__(self) -> None:
         self.chosen = 0
@@ -77,16 +82,18 @@ def _order(case: Case) -> bytes:
 
 
 def chosen(summary: RunSummary) -> bool:
-    """Whether this run is to be repeated: every failure, and a share of the passes that depends on the case alone."""
+    """Return whether to repeat this run. All failures are repeated; passes are sampled by a hash of the case."""
     return summary.bad or int.from_bytes(_order(summary.case)[-4:], "big") % PASS_SAMPLE == 0
 
 
 def rerun(
     known: Sequence[Known], *, seconds: float = FOREVER, jobs: int = 1, halt: Halt = worker_pool.never
 ) -> tuple[int, tuple[Mismatch, ...]]:
-    """Run ``known`` again in ``jobs`` new processes, for about ``seconds`` or until ``halt`` says so, but one of them
-    however little time there is, or until a process is killed. Returns how many were run and which of them gave another
-    digest."""
+    """Repeat ``known`` in ``jobs`` new processes. Return the number of runs and those whose digest differs.
+
+    Stop when ``halt`` returns true, when a worker is killed, or after about ``seconds``. The time limit applies only
+    after the first run has finished.
+    """
     first, ends = dict(known), time.monotonic() + seconds
     found: list[RunSummary] = []
 
@@ -101,5 +108,5 @@ def rerun(
 
 
 def digests(cases: Sequence[Case]) -> list[str]:
-    """The digest of each case, from a new process."""
+    """Run the cases in a new process and return their digests."""
     return [summary.digest for summary in worker_pool.ordered_map(single_run.run, cases, 1, apart=True)]

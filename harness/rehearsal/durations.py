@@ -1,5 +1,4 @@
-"""How long each step of a plan takes: measured by running the plan once in the simulator, on a cluster like the one it
-is for."""
+"""Estimate the duration of each step by running the plan once on a simulated copy of its cluster."""
 
 from __future__ import annotations
 
@@ -14,13 +13,19 @@ from harness.procedures.plan import Plan
 from harness.procedures.steps import RestartOutdated, RollNextPod, SetEnv, Step
 
 MOST_MEMBERS = 9
-"""Larger clusters of ovn-central are not simulated: it would take too long."""
+"""The largest ovn-central cluster that is simulated. Larger ones would take too long."""
 
 
 @dataclass(frozen=True, slots=True)
 class Durations:
-    """Seconds of each step, as far as the simulator got without faults; ``stopped`` says why it got no further, and
-    ``unknown`` why nothing is known. ``waits``: the longest that a write to nb and to sb had to wait meanwhile."""
+    """The results of a fault-free simulation of a plan.
+
+    Attributes:
+        seconds: The duration of each completed step.
+        stopped: The reason why the simulation ended early.
+        unknown: The reason why no durations are available.
+        waits: The longest write stall in nb and in sb.
+    """
 
     seconds: tuple[float, ...] = ()
     stopped: str = ""
@@ -32,27 +37,30 @@ class Durations:
         return sum(self.seconds)
 
     def takes(self, number: int) -> str:
-        """How long the step with this number takes, for a table."""
+        """Format the duration of step ``number`` for a table."""
         return clock(self.seconds[number - 1]) if number <= len(self.seconds) else "-"
 
     def ends(self, number: int) -> str:
-        """When it ends, from the beginning."""
+        """Format the time from the start of the plan to the end of step ``number``."""
         return clock(sum(self.seconds[:number])) if number <= len(self.seconds) else "-"
 
 
 UNKNOWN = Durations()
 
 RECOVERIES = ("repair", "readdress", "recover", "restore")
-"""Verbs of plans that begin with a broken cluster. The simulated one is healthy, so they are not measured."""
+"""The verbs of plans that start from a broken cluster. They are not measured, because the simulation starts healthy."""
 
 
 def durations(plan: Plan, view: ClusterView) -> Durations:
-    """How long the steps of ``plan`` take. UNKNOWN for refused plans, for recoveries, and for plans that begin in a
-    state that the simulator can't be put into, such as the rest of an interrupted run."""
+    """Measure the duration of each step of ``plan`` in the simulator.
+
+    Return UNKNOWN for refused plans, recoveries and initial states that the simulator cannot reproduce, such as an
+    interrupted run.
+    """
     spec = _like(plan, view)
     if plan.refusals or spec is None or plan.verb in RECOVERIES:
         return UNKNOWN
-    from harness.executors.sim.executor import SimulatedExecutor  # loads the simulator
+    from harness.executors.sim.executor import SimulatedExecutor  # Imported lazily because it loads the simulator.
     from harness.runner import Progress, run
     from harness.tape import Tape
 
@@ -64,20 +72,21 @@ def durations(plan: Plan, view: ClusterView) -> Durations:
         if progress.kind == "skipped" and isinstance(progress.step, RollNextPod | RestartOutdated):
             name = getattr(progress.step, "workload", "")
             told = (step for step in plan.steps if isinstance(step, SetEnv) and step.workload == name)
-            there = all(step.satisfied(view) for step in (progress.step, *told))  # else they restart only there
+            # If this is false, the pods restart in the real cluster but not in the simulation.
+            there = all(step.satisfied(view) for step in (progress.step, *told))
             is_like_it &= there or _has_no_pods(progress.step)
         if progress.kind == "started":
             began = progress.at
         elif progress.kind in ("done", "skipped"):
             step, took = progress.step, progress.at - began
             if isinstance(step, RestartOutdated) and (agents := view.workload(step.workload)) is not None:
-                # Agents restart on every node of the cluster, and the simulated one has only the members.
+                # DaemonSet pods restart on every node, but the simulation has only the members and the plan's nodes.
                 took = step.seconds(view, agents) if agents.current > nodes or _has_no_pods(step) else took
             seconds.append(took)
 
     try:
         executor = SimulatedExecutor(spec, Tape(seed=None))
-    except BadInput as error:  # a release that nobody has modelled
+    except BadInput as error:  # The simulator does not model this release.
         return Durations(unknown=error.seen)
     client = executor.client()
     client.start(sparing=True)
@@ -95,12 +104,15 @@ def durations(plan: Plan, view: ClusterView) -> Durations:
 
 
 def _has_no_pods(step: Step) -> bool:
-    """Whether its agents run on no node of a simulated cluster: ovs-ovn-dpdk needs a label of its own."""
+    """Return whether the step restarts a DaemonSet with no simulated pods (ovs-ovn-dpdk needs its own label)."""
     return isinstance(step, RestartOutdated) and step.workload in EXTRA_WORKLOADS
 
 
 def _like(plan: Plan, view: ClusterView) -> ClusterSpec | None:
-    """The members of ``view``, in the order of NODE_IPS, and the plan's own nodes; None for no cluster."""
+    """Build a lab specification with the members of ``view``, in NODE_IPS order, and the plan's target nodes.
+
+    Return None if there are no members or too many to simulate.
+    """
     hosts = {host for database in DATABASES for host in health.member_hosts(view, database)}
     members = [*(one for one in view.node_ips if one in hosts), *sorted(hosts - set(view.node_ips))]
     names = {node.address: node.name for node in view.nodes}
@@ -124,14 +136,14 @@ def _like(plan: Plan, view: ClusterView) -> ClusterSpec | None:
 
 
 def clock(seconds: float) -> str:
-    """``4:05``, or ``1:04:05`` for an hour and more."""
+    """Format a duration as ``4:05``, or as ``1:04:05`` if it is at least an hour."""
     minutes, rest = divmod(round(seconds), 60)
     hours, minutes = divmod(minutes, 60)
     return f"{hours}:{minutes:02d}:{rest:02d}" if hours else f"{minutes}:{rest:02d}"
 
 
 def spoken(seconds: float) -> str:
-    """``4 minutes``, rounded up, so that a run takes no longer than announced."""
+    """Format a duration such as ``4 minutes``. Round up, so that a run does not take longer than announced."""
     minutes = max(1, -(-round(seconds) // 60))
     if minutes < 120:
         return f"{minutes} minute{'s' * (minutes > 1)}"

@@ -1,5 +1,8 @@
-"""Runs that differ in their faults alone are the same until the first fault comes. One process goes that way for all of
-them, and where a fault comes, a copy of it (fork) becomes the run that has this fault."""
+"""Speed up similar runs by sharing their common prefix.
+
+Runs that differ only in their faults are identical until the first fault. One process runs that prefix for all of them,
+and forks a child for each case at its first injection point.
+"""
 
 from __future__ import annotations
 
@@ -24,18 +27,21 @@ Found = dict[Case, RunSummary | WaitTimeout]
 
 
 class _Over(BaseException):
-    """No run is left that shares this way, or nobody waits for them any more."""
+    """Raised when no cases remain for this prefix, or the caller has requested a stop."""
 
 
 def run(cases: Iterable[Case], found: Found, halt: Callable[[], bool]) -> None:
-    """Run the cases that share their way with others, and put what :func:`harness.rehearsal.single_run.run` returns of
-    each into ``found``: none that raises something, and none that was not begun when ``halt`` said to stop."""
+    """Run the cases that share a prefix with another case, and store their summaries in ``found``.
+
+    Each summary is the same as that from :func:`harness.rehearsal.single_run.run`. Cases are omitted if they raise an
+    exception or have not started when ``halt`` returns true.
+    """
     ways: dict[Case, list[Case]] = {}
     for case in cases:
         if case.hits:
             ways.setdefault(replace(case, hits=()), []).append(case)
     collects = gc.isenabled()
-    gc.disable()  # neither the way nor a copy takes long enough to need it
+    gc.disable()  # Both the shared run and its children are too short to need garbage collection.
     try:
         for way, sharing in ways.items():
             if len(sharing) > 1:
@@ -47,11 +53,11 @@ def run(cases: Iterable[Case], found: Found, halt: Callable[[], bool]) -> None:
 
 
 def _go(way: Case, left: list[Case], found: Found, halt: Callable[[], bool]) -> None:
-    """Run ``way``, and let the cases ``left`` become runs of their own where their first fault comes."""
+    """Run the fault-free case ``way``, and fork each case in ``left`` at its first injection point."""
     began, answer = time.process_time(), -1
 
     def reached(comes: Comes) -> None:
-        """Called wherever faults may come. Only the copies return with an ``answer``, the pipe for their summary."""
+        """Fork the cases that are due here. In a child, set ``answer`` to the pipe for its summary."""
         nonlocal began, answer
         for case in [one for one in left if any(map(comes, one.hits))]:
             if halt():
@@ -67,7 +73,8 @@ def _go(way: Case, left: list[Case], found: Found, halt: Callable[[], bool]) -> 
                 return
             os.close(writes)
             try:
-                with open(reads, "rb") as told, suppress(EOFError, pickle.UnpicklingError):  # if the copy was killed
+                # The data is incomplete if the child was killed.
+                with open(reads, "rb") as told, suppress(EOFError, pickle.UnpicklingError):
                     found[case] = pickle.load(told)
             finally:
                 os.kill(copy, signal.SIGKILL)
@@ -90,7 +97,7 @@ def _go(way: Case, left: list[Case], found: Found, halt: Callable[[], bool]) -> 
 
 
 def _end_with_reader(pipe: int) -> None:
-    """End this process when nobody can read from ``pipe`` any more."""
+    """Exit this process when the read end of ``pipe`` is closed."""
     waiting = select.poll()
     waiting.register(pipe, 0)
     waiting.poll()

@@ -1,4 +1,4 @@
-"""Makes the cluster that a case begins with."""
+"""Create the lab for a case and put it into the case's initial state."""
 
 from __future__ import annotations
 
@@ -15,16 +15,19 @@ from harness.rehearsal.faults.initial import begin
 from harness.tape import Tape
 
 SETTLE_TIMEOUT = 300.0
-"""Cluster seconds within which leadership must have moved, and everything be in order again."""
+"""The timeout in cluster seconds for the lab to settle after a leadership transfer or a node failure."""
 REACTION_DELAY = 60.0
-"""Cluster seconds until Kubernetes and the other members have reacted to the loss of a node."""
+"""The cluster seconds that Kubernetes and the other members need to react to the loss of a node."""
 MAX_HANDOVERS = 4
-"""Attempts to move the leadership: OVSDB chooses the new leader, which may be the old one."""
+"""The maximum number of leadership transfers. OVSDB chooses the new leader and may re-elect the old one."""
 
 
 def opened(case: Case, backend: str = "sim", tape: Tape | None = None) -> LabExecutor:
-    """A new lab for ``case``, which the caller closes. Raises as :func:`harness.executors.create` does, and
-    :class:`harness.executor.WaitTimeout` if leadership does not move."""
+    """Create a lab for ``case``. The caller must close it.
+
+    Raises the errors of :func:`harness.executors.create`, and :class:`harness.executor.WaitTimeout` if a leadership
+    transfer fails.
+    """
     lab = executors.create(backend, case.spec, tape=tape if tape is not None else case.tape())
     try:
         if case.moved:
@@ -37,16 +40,18 @@ def opened(case: Case, backend: str = "sim", tape: Tape | None = None) -> LabExe
 
 
 def go_wrong(lab: LabExecutor, spec: ClusterSpec) -> None:
-    """Let everything happen that ``spec`` says is wrong before anybody works on the cluster."""
+    """Apply the node failures and initial faults that ``spec`` defines."""
     if spec.down:
         _take_down(lab, spec.down, spec.deleted)
     begin(lab, spec)
 
 
 def _take_down(lab: LabExecutor, nodes: tuple[str, ...], deleted: tuple[str, ...]) -> None:
-    """Take these nodes' power, and wait until Kubernetes has noticed and leaders are elected. Then delete the Node
-    objects of the nodes in ``deleted``. Without a majority the kubelet starts the others' servers again and again: wait
-    until they run."""
+    """Power off ``nodes``, and delete the Node objects of those that are also in ``deleted``.
+
+    Before deleting, wait until the nodes are NotReady and, if quorum remains, leaders are elected. Without quorum, the
+    kubelet keeps restarting the surviving servers, so finally wait until they respond.
+    """
     for node in nodes:
         lab.inject(Fault(FaultKind.NODE_DOWN, (node,)))
 
@@ -72,7 +77,7 @@ def _take_down(lab: LabExecutor, nodes: tuple[str, ...], deleted: tuple[str, ...
 
 
 def move(lab: LabExecutor) -> None:
-    """Let another member than the first lead both databases."""
+    """Transfer the leadership of both databases away from the first member."""
     first = lab.view().labelled()[0].name
 
     def moved() -> bool:

@@ -1,7 +1,7 @@
-"""Translates a plan that was made for one cluster to another.
+"""Translate a plan from the cluster that it was created for to another cluster.
 
-What ``ovnswap plan -o md`` wrote names the nodes of its own cluster. Elsewhere its old and new node become the nodes
-with the same roles, and its other members the other members, in order.
+The output of ``ovnswap plan -o md`` names the nodes of the original cluster. Its old and new nodes are mapped to the
+nodes with the same roles. The remaining members are mapped in order.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ from harness.rehearsal.lab_setup import opened
 
 
 def sizes(plan: Plan) -> int:
-    """The number of members before ``plan``."""
+    """Return the number of members before ``plan`` runs."""
     addresses = _addresses(plan)
     before = set(addresses) - ({plan.new.address} if plan.new is not None else set())
     return len(before | ({plan.old.address} if plan.old is not None else set()))
@@ -59,8 +59,10 @@ def translate(plan: Plan, view: ClusterView, old: str, new: str) -> Plan:
 
 
 def elsewhere(case: Case, backend: str) -> Case:
-    """``case`` with its plan translated to the lab of ``backend``, where the same nodes have other addresses. Raises
-    what :func:`harness.rehearsal.lab_setup.opened` does."""
+    """Return ``case`` with its plan translated to ``backend``, where the same nodes have different addresses.
+
+    Raises the errors of :func:`harness.rehearsal.lab_setup.opened`.
+    """
     plan = case.wanted.given or case.wanted.saved
     if plan is None or backend == "sim":
         return case

@@ -1,4 +1,4 @@
-"""The receipt of a rehearsal: which plan was tried with what, and how it ended, for a gate to read later."""
+"""Rehearsal receipts, which record the plan, the faults and the verdict for a later check by a gate."""
 
 from __future__ import annotations
 
@@ -21,25 +21,31 @@ from harness.util.tagged_text import has_tag, tag
 
 KIND = "RehearsalReceipt"
 FORMAT = 2
-"""Rises when a field changes its meaning."""
+"""The receipt format version. Increment it when the meaning of a field changes."""
 AGAIN = "rehearse the plan again with --report DIR"
 
 LESS, FIRST_ROUND, ALL = "less", "first-round", "all"
-"""How much was tried. The first round has each kind of fault at each step."""
+"""The coverage levels. The first round covers each fault type at each step."""
 EXTENTS = (LESS, FIRST_ROUND, ALL)
 SPOKEN = {FIRST_ROUND: "each kind of fault at each step", ALL: "everything"}
 
 
 def extent_of(tried: int, cells: int, stopped: str) -> str:
-    """One of :data:`EXTENTS`. ``tried`` of the ``cells`` of the step x fault matrix were; ``stopped`` says why not
-    everything was."""
+    """Return the coverage level, one of :data:`EXTENTS`.
+
+    ``tried`` of the ``cells`` in the step x fault matrix were covered. ``stopped`` is the reason for an early stop, or
+    "".
+    """
     return ALL if not stopped else FIRST_ROUND if 0 < cells <= tried else LESS
 
 
 @dataclass(frozen=True, slots=True)
 class Receipt:
-    """``digest`` names the plan, ``faults`` are the chosen ones, ``tried`` is one of :data:`EXTENTS`, ``source`` is
-    where the receipt was read; ``fields`` is all of it."""
+    """A parsed receipt.
+
+    ``digest`` identifies the plan, ``faults`` lists the selected faults, and ``tried`` is one of :data:`EXTENTS`.
+    ``source`` is where the receipt was read from, and ``fields`` holds its complete content.
+    """
 
     digest: str
     verdict: str
@@ -51,7 +57,7 @@ class Receipt:
 
     @property
     def omitted_faults(self) -> tuple[str, ...]:
-        """The fault types that the rehearsal did not select."""
+        """Return the fault types that the rehearsal did not select."""
         return tuple(name for name in FAULTS if name not in self.faults)
 
     def lacks(self, least: str = ALL, *, every_fault: bool = False) -> str:
@@ -81,9 +87,16 @@ def document(
     pairs: str = "",
     again: DeterminismCheck | None = None,
 ) -> dict[str, Any]:
-    """The receipt as plain data. ``total`` runs and ``cells`` there are; ``stopped`` says why not all were tried;
-    ``faults`` are the names of the chosen ones, ``pairs`` (covering or all) of them in place of single ones, each plan
-    under ``schedules``; ``again`` is what came of runs that were made once more.
+    """Build a receipt as JSON-serializable data.
+
+    Args:
+        total: The number of possible runs.
+        cells: The size of the step x fault matrix.
+        stopped: The reason why the rehearsal is incomplete, or "".
+        faults: The names of the selected faults.
+        schedules: The number of schedules for each fault plan.
+        pairs: ``covering`` or ``all`` if faults were injected in pairs, otherwise "".
+        again: The result of the determinism check.
     """
     again = again if again is not None else DeterminismCheck()
     wanted = case.wanted
@@ -129,8 +142,11 @@ def is_interrupted(stop_reason: str) -> bool:
 
 
 def verdict(tally: Tally, again: DeterminismCheck, stopped: str, cells: int = 0) -> str:
-    """``failed`` if any run ended badly or was another one when it was made again, ``nothing`` if no run's fault had an
-    effect or somebody has interrupted it before the first round was over, else ``passed``."""
+    """Return the verdict of a rehearsal.
+
+    It is ``failed`` if any run failed or was nondeterministic. It is ``nothing`` if no fault had an effect, or if the
+    user interrupted the first round. Otherwise it is ``passed``.
+    """
     if tally.bad or again.differing:
         return "failed"
     cut = is_interrupted(stopped) and extent_of(len(tally.tried), cells, stopped) == LESS
@@ -138,7 +154,7 @@ def verdict(tally: Tally, again: DeterminismCheck, stopped: str, cells: int = 0)
 
 
 def again_data(again: DeterminismCheck) -> dict[str, Any]:
-    """How many runs were chosen to be made once more, were made, were alike; ``deterministic`` unless one was not."""
+    """Serialize the result of the determinism check, including the cases whose results differed."""
     return {
         "chosen": again.chosen,
         "run": again.run,
@@ -151,7 +167,7 @@ def again_data(again: DeterminismCheck) -> dict[str, Any]:
 
 
 def lab(spec: ClusterSpec) -> dict[str, Any]:
-    """The cluster that it was tried on; database files by their SHA-256."""
+    """Serialize the lab specification. Database files are identified by their SHA-256 digest."""
     return {
         "members": spec.members,
         "spares": spec.spares,
@@ -166,7 +182,7 @@ def lab(spec: ClusterSpec) -> dict[str, Any]:
 
 
 def worst_data(tally: Tally) -> dict[str, Any]:
-    """Each worst figure in cluster seconds, with the faults of the run that had it."""
+    """Serialize the worst value of each metric, in cluster seconds, with the faults of the run that produced it."""
     return {
         name: {"seconds": worst.seconds, "faults": [str(hit) for hit in worst.case.hits]}
         for name, worst in tally.worst.items()
@@ -174,7 +190,10 @@ def worst_data(tally: Tally) -> dict[str, Any]:
 
 
 def load(text: str, source: str) -> Receipt:
-    """Read a receipt; ``source`` names it in errors. Raises :class:`BadInput` if it is none, or of another format."""
+    """Parse a receipt. ``source`` identifies it in error messages.
+
+    Raises :class:`BadInput` if the text is not a valid receipt or has an unsupported format version.
+    """
     try:
         data = json.loads(text)
     except (ValueError, RecursionError):
@@ -228,7 +247,7 @@ def warning(receipt: Receipt) -> str:
 
 
 def fits(receipt: Receipt, plan: Plan) -> None:
-    """Raises :class:`BadInput` if ``receipt`` is for another plan. Says nothing about how the rehearsal ended."""
+    """Raise :class:`BadInput` if ``receipt`` belongs to a different plan. The verdict is not checked."""
     if receipt.digest != plan.digest:
         seen = f"{receipt.source} is for plan {receipt.digest!r}, not for {plan.digest}"
         raise BadInput(seen, why="another plan was rehearsed", todo=AGAIN)

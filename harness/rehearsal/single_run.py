@@ -1,8 +1,9 @@
-"""One rehearsal from beginning to end: a pure function of its case.
+"""Run one case from start to finish. In the simulator, the result is a pure function of the case.
 
-The plan is run while a client writes and the faults of the case happen. Then the faults end, time passes, and the
-operator types the same command again until it is done or refused, as the runner's errors say. At the end the cluster is
-judged: safety always, and everything else because no fault disturbs it any more.
+The plan runs while a client writes and the case's faults are injected. For a guarded procedure, the operator then waits
+and reruns a command that did not complete, as the runner's errors advise. Finally, the faults are healed and the
+cluster is checked. Safety properties must always hold. The other properties must hold at the end, when no fault is
+active.
 """
 
 from __future__ import annotations
@@ -49,31 +50,35 @@ __all__ = [
 ]
 
 MAX_RETRIES = 3
-"""How often the operator types the command again after it stopped."""
+"""The maximum number of times that the operator reruns a stopped command."""
 RETRY_DELAY = 120.0
-"""Cluster seconds before the operator types it again, so that Kubernetes and raft have noticed the fault."""
+"""The cluster seconds before a retry, which give Kubernetes and Raft time to detect the fault."""
 SECOND_OPERATOR_TIMEOUT = 3600.0
-"""Cluster seconds in which a second operator may finish: three attempts, each of which may wait."""
+"""The timeout in cluster seconds for a concurrent operator. It allows for several attempts, each of which may wait."""
 FALLBACK_SEED = 1
-"""The seed of the random choices that are made if the schedule without chance elects no leader."""
+"""The seed for the random schedule that takes over if no leader is elected under the original schedule."""
 POLL_BACKOFF = 0.05
-"""Back-off between two looks at a cluster that is not in order yet: this share of the time waited so far."""
+"""The interval between polls of an unhealthy cluster, as a fraction of the time waited so far."""
 REPLICATION_DELAY = 10.0
-"""Cluster seconds until followers have the last acknowledged row."""
+"""The cluster seconds allowed for the last acknowledged row to reach the followers."""
 
 WRITE_TIMEOUT = 20.0
-"""Cluster seconds until a client's write gets through once there is a leader; ovn-northd pauses for up to 8 s."""
+"""The cluster seconds allowed for a write to succeed once there is a leader. ovn-northd pauses for up to 8 s."""
 
 
 @dataclass(frozen=True, slots=True)
 class RunSummary:
-    """The result of one case. Times are cluster seconds, ``cpu`` seconds of CPU.
+    """The result of one case. Times are in cluster seconds, except for ``cpu``, which is CPU time.
 
-    ``reasons`` say why a verdict is bad, or why the operator was refused; ``stalls`` are the longest times in which nb
-    and sb acknowledged nothing; ``at_zero`` and ``without`` how long a database could spare no server, or had no
-    majority. ``digest`` identifies the run: the same case gives the same one in every process. ``moments`` are the
-    state of the cluster when each fault came, ``unused`` edits of the tape that it never came to. ``states`` and
-    ``elections`` are empty, but for the runs of ``bench/hunt.py``.
+    Attributes:
+        reasons: Why the run failed or was refused.
+        stalls: The longest periods in which nb and sb acknowledged no writes.
+        at_zero: The time during which the weaker database could not tolerate a failure.
+        without: The time during which a database had no quorum.
+        digest: A fingerprint of the run. The same case gives the same digest in every process.
+        states, elections: Empty, except in runs of ``bench/hunt.py``.
+        moments: The cluster state at the time each fault was injected.
+        unused: The tape edits that the run never reached.
     """
 
     case: Case
@@ -94,7 +99,7 @@ class RunSummary:
     moments: tuple[FaultContext, ...] = ()
     unused: tuple[str, ...] = ()
     recovers: bool = False
-    """Whether a program brings back databases without a leader, or builds them anew: writes have to wait for that."""
+    """Whether a program recovers leaderless databases or rebuilds them, in which case writes must wait for it."""
 
     @property
     def bad(self) -> bool:
@@ -102,24 +107,25 @@ class RunSummary:
 
 
 def traced(case: Case) -> tuple[RunSummary, tuple[Edit, ...]]:
-    """Rehearse ``case`` in the simulator; also every choice that was not 0, as edits of the happy schedule."""
+    """Simulate ``case``. Return its summary and every nonzero choice, as edits of the default schedule."""
     tape = case.tape()
     summary, _ = _rehearsed(case, "sim", tape, tell=True)
     return summary, tape.deviations()
 
 
 def run(case: Case, backend: str = "sim", *, tell: bool = False, recorder: Recorder | None = None) -> RunSummary:
-    """Rehearse ``case`` once; ``tell`` keeps the story of a good end too, and ``recorder`` hears it as it happens.
+    """Run ``case`` once and return its summary.
 
-    Raises :class:`BadInput` if the procedure does not fit the cluster, or the backend can't run here.
+    ``tell`` keeps the event log even if the run passes. ``recorder`` receives events as they occur. Raises
+    :class:`BadInput` if the procedure does not apply to the cluster or the backend is unavailable.
     """
     return _rehearsed(case, backend, case.tape(), recorder, tell=tell)[0]
 
 
 def recorded(case: Case, backend: str = "sim") -> tuple[RunSummary, Recording]:
-    """The same as :func:`run`, and what it showed over time. Costs more; the run itself is the same.
+    """Run ``case`` like :func:`run`, and also return a recording of its events.
 
-    Raises as :func:`run` does.
+    Recording is slower but does not affect the run. Raises the same errors as :func:`run`.
     """
     recorder = Recorder()
     summary, history = _rehearsed(case, backend, case.tape(), recorder, tell=True)
@@ -129,7 +135,7 @@ def recorded(case: Case, backend: str = "sim") -> tuple[RunSummary, Recording]:
 def _rehearsed(
     case: Case, backend: str, tape: Tape, recorder: Recorder | None = None, *, tell: bool
 ) -> tuple[RunSummary, History | None]:
-    """The summary, and what the client wrote."""
+    """Run ``case`` in a new lab and return the summary and the client's write history."""
     began = time.process_time()
     with closing(opened(case, backend, tape)) as lab:
         if recorder is not None:
@@ -140,7 +146,7 @@ def _rehearsed(
 
 
 class RehearsalRun:
-    """The parts of one run, in their order: :meth:`play`, :meth:`judge`, :meth:`summary`. ``tape`` is the lab's."""
+    """One run of a case. Call :meth:`play`, then :meth:`judge` or :meth:`summary`. ``tape`` must be the lab's tape."""
 
     def __init__(
         self,
@@ -162,19 +168,19 @@ class RehearsalRun:
         self._ends: list[str] = []
         self._history: History | None = None
         self._checked: tuple[ClusterView, tuple[str, ...], list[str]] | None = None
-        """The last look, the nodes left broken then, and what was not in order."""
+        """A cache of the last view, the nodes that were left broken at that time, and the problems found."""
 
     def become(self, case: Case) -> None:
-        """Go on as the run of ``case``, of which no fault has come until now."""
+        """Continue as the run of ``case``. None of its faults may have been due yet."""
         self._case = case
         self._injector.become(case)
 
     @property
     def history(self) -> History | None:
-        """What the client wrote; None before :meth:`play` is over."""
+        """Return the client's write history, or None until :meth:`play` has finished."""
         return self._history
 
-    # -- play ---------------------------------------------------------------------------------------------------
+    # -- Execution --
 
     def play(self) -> None:
         client = self._lab.client()
@@ -195,18 +201,18 @@ class RehearsalRun:
         self._lab.sleep(REPLICATION_DELAY)
 
     def _attempt(self) -> None:
-        """Make the plan and run it once, and record how it ended."""
+        """Create the plan, run it once and record the outcome."""
         try:
             plan = self._plan()
         except BadInput as error:
             if not self._ends:
                 raise
-            # On a later attempt: nothing is left to do, or it can't be typed again, which is no end.
+            # On a retry, this means that the work is complete or that the command cannot be rerun.
             self._ended("done" if isinstance(error, NothingToDo) else "stopped", str(error))
             return
         session = Session(self._injector, self._oracle.observer)
         attempt = session.attempt(plan, watch=self._injector.watch, pace=Pace(self._case.pace))
-        if isinstance(attempt.error, Interrupted):  # raised by an observer, not by the operator who is rehearsed
+        if isinstance(attempt.error, Interrupted):  # The real user interrupted the run, not the simulated operator.
             raise KeyboardInterrupt from None
         self._ended(attempt.how, attempt.reason, session.acts)
 
@@ -224,13 +230,13 @@ class RehearsalRun:
 
     def _retry(self) -> None:
         for attempt in range(MAX_RETRIES):
-            # No command mends two leaders of a term: both send the same servers different entries for ever.
+            # No command can fix two leaders in one term. They keep sending conflicting entries to the same servers.
             has_two_leaders = any(one.invariant == "S1" for one in self._oracle.observer.monitor.violations)
             if self._ends[-1] == "done" or has_two_leaders:
                 return
             self._lab.sleep(RETRY_DELAY)
             if attempt == 1:
-                self._heal()  # the plan may wait for a machine that was lost for good
+                self._heal()  # The plan may be waiting for a machine that is permanently down.
             action = "runs the same command again"
             if self._case.hits and is_python_procedure(self._wanted.procedure) and self._wanted.function is None:
                 # Stored steps cannot adapt to a partial change, and the code that generated them was not named.
@@ -240,8 +246,10 @@ class RehearsalRun:
             self._attempt()
 
     def _go_on(self) -> None:
-        """Nothing disturbs any more, and nobody else is at work: what was refused is typed again if it is granted now,
-        with ``--mend`` if need be."""
+        """Rerun a refused command if it is allowed now that faults and other operators have stopped.
+
+        Add ``--mend`` if the plan is still refused without it.
+        """
         if self._ends[-1] != "refused":
             return
         with suppress(BadInput):
@@ -254,20 +262,20 @@ class RehearsalRun:
                     return
 
     def _quiesce(self) -> None:
-        """Faults are over: wait until everything is in order, or the time for it is up."""
-        if not self._case.core:  # otherwise no fault ends by itself
+        """End the faults, then wait until the cluster is healthy or the timeout expires."""
+        if not self._case.core:  # With partial healing, faults do not expire.
             self._lab.sleep(max((fault_catalogue.named(hit.trouble).lasts for hit in self._case.hits), default=0.0))
         self._heal()
         self._injector.await_others(SECOND_OPERATOR_TIMEOUT)
         self._await_foreign_rollout()
         over = self._lab.now()
         if not self._converges() and not self._led():
-            # Without chance, election timers may collide for ever. Real ones are drawn anew each time.
+            # Fixed election timers can collide forever, whereas real ones are randomized each time.
             self._timeline.happened(self._lab.now(), "from here on every delay and timer is drawn")
             self._tape.wander(FALLBACK_SEED)
             self._converges()
         if self._lab.now() > over:
-            self._lab.sleep(WRITE_TIMEOUT)  # a client that waited for a leader can write again by then
+            self._lab.sleep(WRITE_TIMEOUT)  # Give a client that was waiting for a leader time to write again.
 
     def _await_foreign_rollout(self) -> None:
         """Wait for a rollout that the template fault started, because the cluster looks healthy between two pods."""
@@ -286,12 +294,12 @@ class RehearsalRun:
             self._lab.wait(has_finished, CONVERGENCE_TIMEOUT, f"the rollout of {CENTRAL} to finish")
 
     def _heal(self) -> None:
-        """End all faults, or only the faults of the nodes that the tape draws."""
+        """End all faults. With partial healing, the tape selects the nodes to heal."""
         self._injector.heal(self._tape.choose)
         self._oracle.left = self._injector.left
 
     def _converges(self) -> bool:
-        """Whether the cluster comes to order: looks often at first, then less and less often."""
+        """Poll with backoff until the cluster is healthy. Return False on timeout."""
         over = self._lab.now()
         while self._disorder():
             waited = self._lab.now() - over
@@ -299,7 +307,7 @@ class RehearsalRun:
                 self._timeline.happened(self._lab.now(), f"still not in order: {'; '.join(self._disorder()[:3])}")
                 return False
             pause = min(waited * POLL_BACKOFF, CONVERGENCE_TIMEOUT - waited)
-            self._lab.sleep(max(self._lab.timing.poll, pause))  # never so short that no time passes
+            self._lab.sleep(max(self._lab.timing.poll, pause))  # The lower bound ensures that time advances.
             self._timeline.observe(self._lab.view())
         return True
 
@@ -313,17 +321,17 @@ class RehearsalRun:
             self._checked = *seen, partial_heal.problems(*seen)
         return self._checked[2]
 
-    # -- judge --------------------------------------------------------------------------------------------------
+    # -- Evaluation --
 
     def judge(self) -> tuple[Verdict, tuple[str, ...]]:
-        """The verdict and its reasons. A run whose fault never came is void."""
+        """Return the verdict and its reasons. A run is void if its fault was never injected."""
         hits = self._injector.effects or [False] * len(self._case.hits)
         return self._oracle.verdict(hits, self._history, self._plan)
 
-    # -- summary ------------------------------------------------------------------------------------------------
+    # -- Summary --
 
     def summary(self, began: float, *, tell: bool = False) -> RunSummary:
-        """Judge the run after :meth:`play`. ``began`` is the process's CPU time at its beginning."""
+        """Evaluate and summarize the run after :meth:`play`. ``began`` is the process's CPU time at its start."""
         verdict, reasons = self.judge()
         assert self._history is not None, "play() has stopped the client"
         nb, sb = (self._history.longest_stall(database) for database in (Database.NB, Database.SB))
@@ -353,12 +361,12 @@ class RehearsalRun:
 
 
 def affected_nodes(case: Case) -> tuple[str, ...]:
-    """The nodes that faults hit, by name; by role where only the run will tell which node that is."""
+    """Return the targets of the case's faults. Roles are returned unresolved, because they depend on the run."""
     return tuple(dict.fromkeys(hit.node for hit in case.hits if hit.node))
 
 
 def parts(wanted: Wanted, view: ClusterView) -> dict[str, str]:
-    """The letter of each address with a role in the procedure: L leaves, N comes in."""
+    """Map the address of each departing node to "L" and of each joining node to "N"."""
     gone, come = nodes_of(wanted)
     letters = [(name, "L") for name in gone] + [(name, "N") for name in come]
     return {node.address: letter for name, letter in letters if (node := view.node(name)) is not None}

@@ -1,4 +1,4 @@
-"""Counts the results of many runs: by fault, and the shortest story of each way to fail."""
+"""Aggregate the results of many runs by fault, and keep the shortest trace of each distinct failure."""
 
 from __future__ import annotations
 
@@ -12,17 +12,17 @@ from harness.rehearsal.case import Case
 from harness.rehearsal.single_run import RunSummary, Verdict
 
 Cell = tuple[int, str]
-"""A step's number and the name of a fault."""
+"""A cell of the step x fault matrix: a step number and a fault name."""
 
 
 def cells(cases: Iterable[Case]) -> frozenset[Cell]:
-    """The cells of the step x fault matrix that ``cases`` touch."""
+    """Return the cells of the step x fault matrix that ``cases`` cover."""
     return frozenset((hit.step, hit.trouble) for case in cases for hit in case.hits)
 
 
 @dataclass(frozen=True, slots=True)
 class Worst:
-    """The largest figure of all runs, in cluster seconds, and the case that had it."""
+    """The maximum of a metric across all runs, in cluster seconds, and the case that produced it."""
 
     seconds: float
     case: Case
@@ -30,8 +30,11 @@ class Worst:
 
 @dataclass(slots=True)
 class Failing:
-    """One way to fail: how often, and the summary with the shortest story. ``excuse`` says why it is laid to the fault,
-    "" for what counts against the procedure."""
+    """A distinct failure, with its count and the run that has the shortest trace.
+
+    ``excuse`` explains why the failure is attributed to the fault. It is "" if the failure counts against the
+    procedure.
+    """
 
     verdict: Verdict
     words: str
@@ -42,7 +45,7 @@ class Failing:
 
 
 class Tally:
-    """Counts summaries as they come."""
+    """Running totals of run summaries."""
 
     def __init__(self) -> None:
         self.runs = 0
@@ -57,22 +60,22 @@ class Tally:
 
     @property
     def bad(self) -> int:
-        """Runs that end badly and count against the procedure."""
+        """Return the number of failed runs that count against the procedure."""
         return sum(failing.count for failing in self._failing.values())
 
     @property
     def effective(self) -> int:
-        """Runs in which something changed because of the fault."""
+        """Return the number of runs in which the fault had an effect."""
         return self.runs - self.verdicts[Verdict.VOID]
 
     @property
     def failing(self) -> list[Failing]:
-        """The most frequent first; of equally frequent ones, by their words."""
+        """Return the procedure's distinct failures, most frequent first. Ties are ordered by verdict and message."""
         return sorted(self._failing.values(), key=_order)
 
     @property
     def laid(self) -> list[Failing]:
-        """In the same order, what is laid to the fault (:mod:`harness.rehearsal.control_run`)."""
+        """Return the failures attributed to faults (:mod:`harness.rehearsal.control_run`), most frequent first."""
         return sorted(self._laid.values(), key=_order)
 
     def add(self, summary: RunSummary) -> None:
@@ -109,16 +112,16 @@ def _order(failing: Failing) -> tuple[int, str, str, str]:
 
 
 def broken_by(summary: RunSummary) -> list[str]:
-    """The ids of the invariants that a bad run broke, each once; its verdict if it broke none, as a stuck run."""
+    """Return the unique IDs of the invariants that a failed run violated, or its verdict if there are none."""
     found = [match[1] for reason in summary.reasons if (match := re.search(r"\b([SPLM]\d+): ", reason))]
     return list(dict.fromkeys(found)) or [summary.verdict.value]
 
 
 def kind_of(reason: str) -> str:
-    """A reason without names, numbers and ids, so that the same failure has the same words in every run."""
+    """Remove names, numbers and IDs from ``reason``, so that the same failure has the same text in every run."""
     reason = re.sub(r"\b(nb|sb)\b", "DB", reason)
     reason = re.sub(r"\b[0-9a-f]{8}-[0-9a-f-]{27}\b|\b\d+\.\d+\.\d+\.\d+\b", "X", reason)
-    for address in mentioned(reason):  # an IPv6 address; IPv4 addresses are replaced already
+    for address in mentioned(reason):  # Only IPv6 addresses remain at this point.
         reason = reason.replace(address, "X")
     reason = re.sub(r"(?<=server )[0-9a-f]{4}\b", "X", reason)
     reason = re.sub(r"lacks \d+ acknowledged rows, first \w+", "lacks acknowledged rows", reason)

@@ -1,9 +1,8 @@
-"""Checks the contract of each step: it acts only while its precondition holds (C1), and counts as done only when it is
-(C2).
+"""Check that each step acts only while its precondition holds (C1) and is reported done only when complete (C2).
 
-The runner asks each step the same. This asks again, of the cluster as it is, and so notices a check that was left out,
-a wait that was cut short, or an old view. What a step forgets to ask is found at the end of the run, and by the tests
-of the steps.
+The runner performs the same checks. This module repeats them against the cluster's actual state, which detects skipped
+checks, shortened waits and stale views. Conditions that a step itself omits are caught by the checks at the end of the
+run and by the step's tests.
 """
 
 from __future__ import annotations
@@ -12,12 +11,15 @@ from harness.cluster import ClusterView
 from harness.procedures.steps import Step
 
 ACTS, DONE = "C1", "C2"
-"""The two parts of a step's contract, as reports name them."""
+"""The IDs of the two step contracts, as shown in reports."""
 
 
 class StepContracts:
-    """``broken`` has each violation once, as ``C1: ...`` (acted too early) or ``C2: ...`` (counted as done too early);
-    ``sent`` are the changes in order, without times."""
+    """A monitor for step contracts.
+
+    ``broken`` lists each violation once, as ``C1: ...`` (acted too early) or ``C2: ...`` (reported done too early).
+    ``sent`` lists the changes in order, without timestamps.
+    """
 
     def __init__(self) -> None:
         self.broken: list[str] = []
@@ -28,7 +30,7 @@ class StepContracts:
         self._step = getattr(step, "plain", step)
 
     def acts(self, view: ClusterView) -> None:
-        """Called before the first change of a step."""
+        """Check the current step's precondition. Call this before the step's first change."""
         if self._step is not None and (problem := self._step.blocked(view)) is not None:
             self._breaks(f"{ACTS}: {self._step.title} acts although: {problem.seen}")
 

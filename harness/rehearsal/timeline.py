@@ -1,4 +1,4 @@
-"""Records a rehearsal over time: margins, leaders, events. Reports tell their stories from it."""
+"""Record the fault tolerance, leaders and events of a run over time. Reports build their traces from this data."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from harness.util.tagged_text import tag
 
 
 class Timeline:
-    """Takes every look at the cluster, and passes it on to the judge and to ``recorder``, which draws the timeline."""
+    """The event log of a run. It forwards each cluster view to the observer and to the optional ``recorder``."""
 
     def __init__(self, observer: Observer, recorder: Recorder | None = None) -> None:
         self._observer = observer
@@ -29,7 +29,7 @@ class Timeline:
 
     @property
     def lowest(self) -> int:
-        """The lowest number of servers that could still fail, in the worse database."""
+        """Return the lowest number of server failures that either database could tolerate during the run."""
         return min(self._margin.lowest.values(), default=99)
 
     def happened(self, at: float, words: str, kind: Kind = Kind.RUN) -> None:
@@ -38,7 +38,7 @@ class Timeline:
             self._recorder.happened(at, kind, words)
 
     def told(self, progress: Progress) -> None:
-        """Write a line for each step that does something or fails."""
+        """Log the start or failure of a step, and forward the event to the recorder."""
         if self._recorder is not None:
             self._recorder.told(progress)
         if progress.kind == "started":
@@ -50,7 +50,7 @@ class Timeline:
             self.happened(progress.at, tag(text, StepEvent(progress.number, failed=True)))
 
     def observe(self, view: ClusterView) -> None:
-        """Add the time since the last look to the margin that held then, and write down what is new."""
+        """Attribute the time since the last view to the fault tolerance at that view, and log leader changes."""
         if view is self._view:
             return
         self._view = view

@@ -1,4 +1,4 @@
-"""Judges one rehearsal: watches it by every property of the catalogue, and says how it ended."""
+"""Check one run against every property in the catalogue and determine its verdict."""
 
 from __future__ import annotations
 
@@ -22,21 +22,23 @@ from harness.rehearsal.faults import partial_heal
 from harness.runner.session import Observer, check_files, end_state, last_copies
 
 CONVERGENCE_TIMEOUT = 600.0
-"""Cluster seconds without any fault after which everything must be in order."""
+"""The fault-free cluster seconds within which the cluster must become healthy."""
 
 LONGEST_STALL = 18.0
-"""The longest stall of writes, in cluster seconds, that a procedure may cause where nothing fails: one election at its
-longest, and a client's retries (ovsdb/raft.c)."""
+"""The longest write stall, in cluster seconds, that a procedure may cause without faults.
+
+It allows for one worst-case election plus the client's retries (ovsdb/raft.c).
+"""
 
 VOID_REASONS = ("nothing was changed by the fault",)
-"""The reasons of a void run."""
+"""The reasons reported for a void run."""
 
 
 class Verdict(Enum):
-    """How a run ended. DONE and REFUSED are good, UNSAFE and STUCK bad; VOID: the fault had no effect.
+    """The outcome of a run. DONE and REFUSED pass, UNSAFE and STUCK fail, and VOID means that the fault had no effect.
 
-    LAID is a bad end that the same fault also brings without a procedure (:mod:`harness.rehearsal.control_run`); it
-    counts neither as survived nor as the procedure's failure, and is set afterwards.
+    LAID is a failure that the same fault also causes without a procedure (:mod:`harness.rehearsal.control_run`). It is
+    assigned after the run, and counts as neither a pass nor a failure of the procedure.
     """
 
     DONE = "done"
@@ -51,10 +53,10 @@ BAD = (Verdict.UNSAFE, Verdict.STUCK)
 
 
 class Oracle:
-    """Watches ``lab`` while ``case`` is run. Tell it how each attempt ended, then ask for the verdict.
+    """The checker that monitors ``lab`` while ``case`` runs.
 
-    ``left`` are nodes that were left broken: the others are judged, and what is wrong because of the broken ones counts
-    as a refusal.
+    Call :meth:`ended` after each attempt, then call :meth:`verdict`. ``left`` lists the nodes that were left broken.
+    Only the other nodes are checked, and problems caused by the broken nodes count as a refusal.
     """
 
     def __init__(self, case: Case, lab: LabExecutor) -> None:
@@ -81,7 +83,7 @@ class Oracle:
         self.left: tuple[str, ...] = ()
 
     def ended(self, how: str, reason: str, acts: int) -> None:
-        """One attempt ended (see :meth:`Observer.ended`)."""
+        """Record the outcome of one attempt (see :meth:`Observer.ended`)."""
         self._last, self.reason = how, reason
         self._changed |= acts > 0
         self.observer.ended(how, reason, acts)
@@ -89,8 +91,11 @@ class Oracle:
     def verdict(
         self, hits: Sequence[bool], history: History | None, plan: Callable[[], Plan]
     ) -> tuple[Verdict, tuple[str, ...]]:
-        """Judge safety first, whatever the end; then whether the run ended well. ``hits`` says for each fault whether
-        it had an effect; ``plan`` makes the plan once more (or raises :class:`NothingToDo`)."""
+        """Return the verdict and its reasons. Safety is checked first, regardless of how the procedure ended.
+
+        ``hits`` indicates whether each fault had an effect. ``plan`` creates the plan again, or raises
+        :class:`NothingToDo`.
+        """
         self.world.hits = list(hits)
         end = replace(self._end(history), tool=check_files(self._lab))
         self.observer.look(end.view)
@@ -102,14 +107,14 @@ class Oracle:
             return Verdict.UNSAFE, _words(unsafe)
         led = all(end.view.leader(database) is not None for database in DATABASES)
         spare = Forecast.of(end.view).worst if led else -1
-        # Healed nodes have to come to order unless a disk was lost, also if the operator's command was refused.
+        # Unless a disk was lost, healed nodes must become healthy even if the command was refused.
         demanded = bool(self.left) and not self.world.forgetful and bool(partial_heal.problems(end.view, self.left))
-        # Half-way a plan that is granted has to go on.
+        # A partially applied change must continue if its plan is allowed.
         with suppress(BadInput):
             demanded |= self._changed and self._case.wanted.given is None and not plan().refusals
         # A Python procedure that gives up partway although no fault was injected has failed.
         demanded |= self._changed and not self._case.hits and is_python_procedure(self._case.wanted.procedure)
-        if self._last == "refused" and spare >= 0 and not demanded:  # the reason says what to do
+        if self._last == "refused" and spare >= 0 and not demanded:  # The refusal includes the remediation.
             half = f" (left half done: both databases have a majority, and can spare {spare})" * self._changed
             return Verdict.REFUSED, (self.reason + half,)
         wrong = partial_heal.problems(end.view, self.left) or _words(self._left(end, history))
@@ -120,9 +125,9 @@ class Oracle:
         return (Verdict.STUCK, tuple(wrong)) if wrong else (Verdict.DONE, ())
 
     def _left(self, end: EndState, history: History | None) -> list[Violation]:
-        """What the run should have left behind and has not, and ends that are neither done nor refused."""
+        """Return the violations of the expected end state, including attempts that ended neither done nor refused."""
         if self._last == "done":
-            try:  # the last pod that a probe has killed may still be starting
+            try:  # The last pod that a probe killed may still be starting.
                 self._lab.wait(
                     lambda: not self._disorder(history), CONVERGENCE_TIMEOUT, "what the procedure should have left"
                 )
@@ -135,8 +140,11 @@ class Oracle:
         return self.monitor.at_end(self._end(history), (Grade.ORDER,))
 
     def _typed_again(self, plan: Callable[[], Plan]) -> list[Violation]:
-        """Check that a finished procedure finds nothing more to do when it is planned again. What does the same each
-        time is not typed again: a runbook kicks and removes files, and a backup is put back."""
+        """Check that planning a finished procedure again finds nothing to do.
+
+        Runbooks and restores are exempt because they are not idempotent. A runbook always kicks and deletes files, and
+        a restore always applies the backup.
+        """
         if self._case.wanted.procedure == "runbook" or self._case.wanted.verb == "restore":
             return []
         try:
@@ -149,8 +157,10 @@ class Oracle:
         return [Violation("P10", f"typed again after it was done, it would {title}")] if title else []
 
     def _would(self, steps: Sequence[Step], view: ClusterView) -> str:
-        """The title of the first of ``steps`` that would change anything for good, or "". A plan that is typed as it is
-        may refuse to begin, and may have steps that later ones undo."""
+        """Return the title of the first step that would make a lasting change, or "" if there is none.
+
+        A fixed plan, which is not replanned, may refuse to start and may contain steps that later steps undo.
+        """
         begun, given = False, self._case.wanted.given is not None
         for number, step in enumerate(steps, 1):
             if step.idle(view, self._lab.files):
@@ -166,7 +176,8 @@ class Oracle:
         view = self._lab.view()
         deleted = [name for name in self._gone if view.node(name) is None]
         gone = {*_addresses(view, self._gone), *_addresses(self._before, deleted), *self.world.taken_out}
-        if self._case.wanted.verb == "recover":  # typed again while a node has no power, a recovery goes on without it
+        # A recovery that is rerun while a node is powered off excludes that node.
+        if self._case.wanted.verb == "recover":
             off = {
                 name for _, fault, _ in self._lab.fired() if fault.kind is FaultKind.NODE_DOWN for name in fault.nodes
             }
@@ -186,7 +197,7 @@ def _words(violations: Sequence[Violation]) -> tuple[str, ...]:
 
 
 def nodes_of(wanted: Wanted) -> tuple[tuple[str, ...], tuple[str, ...]]:
-    """(nodes that leave, nodes that come in)."""
+    """Return the names of the departing nodes and of the joining nodes."""
     match wanted.verb:
         case "remove":
             return (wanted.node,), ()

@@ -1,5 +1,7 @@
-"""The one loop of all campaigns: cases are run in many processes, or by any executor, until the time is over. Results
-come in the order of the cases, also if a later case is done first."""
+"""Run cases in worker processes or on any executor until they are done or time runs out.
+
+All campaigns use this loop. Results are returned in case order, even if a later case finishes first.
+"""
 
 from __future__ import annotations
 
@@ -30,20 +32,20 @@ from harness.util.signals import CLEANS_UP, GRACE, SIGNALS, Halted, break_off, b
 A = TypeVar("A")
 B = TypeVar("B")
 Halt = Callable[[], bool]
-"""Called again and again while work is done: whether to stop."""
+"""A callback that is polled during the work and returns whether to stop."""
 
 GROUP_SIZE = 24
-"""Cases that a process gets at once, as they share their way up to the fault: some four seconds of work."""
+"""The maximum number of cases per batch, about four seconds of work. Cases in a batch share their fault-free prefix."""
 AHEAD = 8
-"""Items that are handed out for each process: enough to keep it busy, few enough to stop soon."""
+"""The number of items queued per process. It is enough to keep the process busy but still allows a quick stop."""
 GROUPS_AHEAD = 2000
-"""Groups that are handed to somebody else's executor, which may have a thousand workers."""
+"""The number of batches queued on an external executor, which may have a thousand workers."""
 LOOK_EVERY = 0.2
-"""Seconds after which it is checked again whether to stop."""
+"""The interval in seconds between checks for a stop request."""
 
 
 def never() -> bool:
-    """The condition of work that is never stopped."""
+    """Return False. This is the stop condition for work that always runs to completion."""
     return False
 
 
@@ -51,12 +53,12 @@ _cancelled = False
 
 
 def is_cancelled() -> bool:
-    """Whether nobody waits for the result of this process any more. Long work that asks can end by itself."""
+    """Return whether this worker was asked to stop. Long-running work can poll this to exit early."""
     return _cancelled
 
 
 class WorkerKilled(OvnswapError):
-    """A process of our own was killed, and its work is lost."""
+    """A local worker process was killed, and its work was lost."""
 
 
 def run(
@@ -67,10 +69,13 @@ def run(
     executor: Executor | None = None,
     lost: list[str] | None = None,
 ) -> Iterator[RunSummary]:
-    """The summary of every case, in order: from this process if ``jobs`` is 1, from so many others, or from the workers
-    of ``executor``. Each gets a case at first, then up to :data:`GROUP_SIZE` at a time.
+    """Run the cases and yield their summaries in order.
 
-    ``lost`` gets the reasons for which runs were not made. Without it, a lab that does not form raises WaitTimeout.
+    Use ``executor`` if given, otherwise ``jobs`` worker processes, or this process if ``jobs`` is 1. Batches start with
+    one case and, in the simulator, grow to :data:`GROUP_SIZE`.
+
+    The reasons for lost runs are appended to ``lost``. If ``lost`` is None, a lab that fails to start raises
+    WaitTimeout.
     """
     waiting, most = iter(cases), GROUP_SIZE if backend == "sim" else 1
     groups = takewhile(bool, (tuple(islice(waiting, min(2**number, most))) for number in count()))
@@ -86,10 +91,11 @@ def run(
 
 
 def _run_all(backend: str, cases: tuple[Case, ...], halt: Halt = is_cancelled) -> list[RunSummary | WaitTimeout]:
-    """The results of the runs that ended before the work was broken off, or ``halt`` said to stop."""
+    """Run a batch and return the results that were complete before an interrupt or a stop request."""
     found: dict[Case, RunSummary | WaitTimeout] = {}
     with suppress(Halted):
-        if backend == "sim" and current_thread() is main_thread():  # a copy has no other threads
+        # A forked child would not inherit the other threads.
+        if backend == "sim" and current_thread() is main_thread():
             shared_way.run(cases, found, halt)
         for case in cases:
             if case not in found and not halt():
@@ -113,15 +119,16 @@ def campaign(
     executor: Executor | None = None,
     lost: list[str] | None = None,
 ) -> Iterator[tuple[A, B | None]]:
-    """Each case with what ``act`` returned, in order. The work is done by ``executor``, else by ``jobs`` processes,
-    each of which has ``ahead`` cases to do; by this process if that is 1, unless ``apart``.
+    """Apply ``act`` to each case and yield (case, result) in order.
 
-    ``act`` must be a function of a module and depend on its case alone. No case is handed out after ``until`` on the
-    monotonic clock. The work stops when the caller stops taking results, or when ``halt`` says so; what was begun then
-    has :data:`harness.util.signals.GRACE` seconds to end.
+    Use ``executor`` if given, otherwise ``jobs`` processes with ``ahead`` cases queued for each. If ``jobs`` is 1 and
+    ``apart`` is false, use this process. ``act`` must be a module-level function that depends only on its case.
 
-    The result is None if the worker was killed; ``lost`` gets what ``executor`` says of it. A process of ours is
-    replaced if the campaign ``goes_on``; otherwise :class:`WorkerKilled` is raised after the results that were there.
+    No case is submitted after the monotonic time ``until``. Work stops when the caller stops iterating or ``halt``
+    returns true. Work in progress then has :data:`harness.util.signals.GRACE` seconds to finish.
+
+    If a worker is killed, the result is None and the error from ``executor`` is appended to ``lost``. A local process
+    is replaced if ``goes_on`` is true. Otherwise :class:`WorkerKilled` is raised after the available results.
     """
     cases = takewhile(lambda _: time.monotonic() < until, cases)
     if executor is not None:
@@ -140,7 +147,7 @@ def campaign(
 def ordered_map(
     act: Callable[[A], B], items: Iterable[A], jobs: int, halt: Halt = never, *, apart: bool = False, ahead: int = AHEAD
 ) -> Iterator[B]:
-    """The results of a :func:`campaign` in which no result may be missing."""
+    """Return the results of a :func:`campaign` that raises :class:`WorkerKilled` instead of losing a result."""
     found = campaign(act, items, jobs, halt, apart=apart, ahead=ahead, goes_on=False)
     return (result for _, result in found if result is not None)
 
@@ -148,7 +155,7 @@ def ordered_map(
 def _handed_out(
     act: Callable[[A], B], cases: Iterator[A], executor: Executor, ahead: int, halt: Halt, lost: list[str] | None
 ) -> Iterator[tuple[A, B | None]]:
-    """``executor`` has up to ``ahead`` cases at a time."""
+    """Submit the cases to ``executor``, at most ``ahead`` at a time, and yield the results in order."""
     own, killed = executor if isinstance(executor, _Processes) else None, False
     submitted = ((case, executor.submit(_outcome, act, case)) for case in cases)
     flying = deque(islice(submitted, ahead))
@@ -176,7 +183,7 @@ def _handed_out(
 
 
 Outcome = tuple[Any, Exception | None]
-"""What a piece of work returned (None if it was broken off), or raised. Other exceptions are the executor's own."""
+"""The result of a work item (None if it was aborted) and its exception. Any other exception comes from the executor."""
 
 
 def _outcome(act: Callable[[A], B], item: A) -> Outcome:
@@ -187,13 +194,15 @@ def _outcome(act: Callable[[A], B], item: A) -> Outcome:
 
 
 def _result(case: A, future: Future[Outcome], lost: list[str] | None) -> Iterator[tuple[A, Any]]:
-    """The case with its result, unless it was broken off. Raises what the work has raised. ``lost`` gets what somebody
-    else's executor says of work that it has lost; it is None for our own."""
+    """Yield the case and its result unless the work was aborted. Re-raise any exception from the work.
+
+    An external executor's errors about lost work are appended to ``lost``. For the local pool, ``lost`` is None.
+    """
     try:
         result, error = future.result()
     except BrokenExecutor:
         raise _killed() from None
-    except Exception as died:  # a worker has; its scheduler says so in an exception of its own
+    except Exception as died:  # A worker died. Each scheduler reports this with its own exception type.
         if lost is not None:
             lost.append(f"{type(died).__name__}: {died}")
         elif not isinstance(died, WorkerKilled):
@@ -213,8 +222,10 @@ def _killed() -> WorkerKilled:
 
 
 class _Processes(ThreadPoolExecutor):
-    """Processes of our own: each thread hands its work to one, and waits for the result. ``killed``: one was lost, and
-    the work does not go on with another."""
+    """A local process pool in which each thread sends work to its own process and waits for the result.
+
+    ``killed`` is true if a process was lost and is not being replaced.
+    """
 
     def __init__(self, jobs: int, *, goes_on: bool) -> None:
         super().__init__(jobs, initializer=self._start)
@@ -225,9 +236,9 @@ class _Processes(ThreadPoolExecutor):
         self._over = False
 
     def _start(self) -> None:
-        """Start this thread's process, by ``spawn``, so that it inherits nothing."""
-        resource_tracker.ensure_running()  # now, as it unblocks signals when it starts
-        signal.pthread_sigmask(signal.SIG_BLOCK, SIGNALS)  # for the process, until it is ready
+        """Start this thread's process. Use ``spawn``, so that it inherits no state."""
+        resource_tracker.ensure_running()  # Start it first, because starting it unblocks signals.
+        signal.pthread_sigmask(signal.SIG_BLOCK, SIGNALS)  # The child inherits this mask until it is ready.
         self._own.pipe, theirs = Pipe()
         process = SpawnProcess(target=_work, args=(theirs,), daemon=True)
         process.start()
@@ -257,7 +268,7 @@ class _Processes(ThreadPoolExecutor):
                 os.kill(process.pid, number)
 
     def end(self) -> None:
-        """Break off all work, and kill the processes that go on."""
+        """Abort all work, and kill the processes after a short period for cleanup."""
         self.shutdown(wait=False, cancel_futures=True)
         self.signal(signal.SIGUSR1)
         ends = time.monotonic() + CLEANS_UP
@@ -280,14 +291,13 @@ def _cancel(_number: int, _frame: FrameType | None) -> None:
 def _end_with_parent() -> None:
     if (parent := parent_process()) is not None:
         parent.join()
-        os._exit(1)  # also in the middle of long work
+        os._exit(1)  # Exit even if long-running work is in progress.
 
 
 def _work(pipe: Connection) -> None:
-    """What a process does: one piece of work after the other, until the process that started it is gone. That one also
-    handles the signals."""
+    """Process work items until the parent process exits. The parent decides how to respond to signals."""
     for number in SIGNALS:
-        if signal.getsignal(number) != signal.SIG_IGN:  # as below nohup
+        if signal.getsignal(number) != signal.SIG_IGN:  # Keep ignored signals ignored, for example under nohup.
             signal.signal(number, _cancel)
     signal.signal(signal.SIGUSR1, break_off)
     signal.pthread_sigmask(signal.SIG_UNBLOCK, SIGNALS)

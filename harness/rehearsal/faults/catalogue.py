@@ -1,5 +1,4 @@
-"""The named faults of a rehearsal, of nodes and of the operator, as data. :mod:`harness.rehearsal.faults.injection`
-injects them."""
+"""Definitions of the named node and operator faults. :mod:`harness.rehearsal.faults.injection` injects them."""
 
 from __future__ import annotations
 
@@ -13,21 +12,29 @@ from harness.errors import BadInput
 
 
 class OperatorFault(Enum):
-    """Faults of the operator, and actions of somebody else, in place of faults of a node.
+    """Faults that affect the operator, and interference by other operators or automation.
 
-    DIES ends the run at once (it is started again later); PAUSES lets ten minutes pass; LOST_ANSWER loses the answer of
-    the next change, which took effect; LOST_EXEC that of the next command in a pod or on a node; STALE returns an old
-    view for some looks.
+    Faults of the operator:
 
-    SECOND is another operator who runs the same command meanwhile; OTHER removes another member. KICKS is
-    automation that kicks every server that is not in its list of members, which is the one from before the procedure
-    (ovn-kubernetes #1747). RESET is automation that puts NODE_IPS back; HELM a chart's upgrade, which puts back
-    replicas and OVN_DB_IPS too; REINSTALL an install script, which also labels nodes again. TEMPLATE is somebody who
-    changes the template of ovn-central, so that each pod has to be replaced; HOLDS and LETS_GO pause its rollout and
-    resume it.
+    - DIES ends the run immediately. It is restarted later.
+    - PAUSES suspends the operator for ten minutes.
+    - LOST_ANSWER drops the response to the next change, which still takes effect.
+    - LOST_EXEC does the same for the next command in a pod or on a node.
+    - STALE returns an outdated view for the next few polls.
 
-    LOCK, SLOW and CLOCK are what the executor for real clusters makes of a lock that is taken away, of servers that
-    answer late, and of a clock that jumps; tests/operate/test_random_interference.py does the same to that executor.
+    Interference:
+
+    - SECOND is another operator who runs the same command concurrently. OTHER removes a different member.
+    - KICKS is automation that kicks every server missing from its member list, which predates the procedure
+      (ovn-kubernetes #1747).
+    - RESET is automation that reverts NODE_IPS.
+    - HELM is a chart upgrade, which also reverts the replica count and OVN_DB_IPS.
+    - REINSTALL is an install script, which also restores the node labels.
+    - TEMPLATE changes the pod template of ovn-central, so every pod must be replaced.
+    - HOLDS pauses the rollout of ovn-central, and LETS_GO resumes it.
+
+    LOCK, SLOW and CLOCK model how the executor for real clusters behaves after a lost lock, slow responses and a clock
+    jump. tests/operate/test_random_interference.py injects the same faults into that executor.
     """
 
     DIES = "dies"
@@ -51,10 +58,10 @@ class OperatorFault(Enum):
 
 @dataclass(frozen=True, slots=True)
 class NamedFault:
-    """A named fault. ``faults`` are (cluster seconds after it begins, what is done to the node); ``hands`` is for
-    faults of the operator.
+    """A fault that can be selected by name.
 
-    ``prepares`` is done to every node before the plan begins.
+    ``faults`` lists the actions on the node, each with its delay in cluster seconds. ``hands`` is set for operator
+    faults instead. ``prepares`` is applied to every node before the plan starts.
     """
 
     name: str
@@ -65,12 +72,12 @@ class NamedFault:
 
     @property
     def lasts(self) -> float:
-        """Cluster seconds from the first of ``faults`` to the last."""
+        """Return the cluster seconds from the start of the fault to its last action."""
         return max((after for after, _ in self.faults), default=0.0)
 
     @property
     def kinds(self) -> frozenset[FaultKind]:
-        """The kinds of faults that an executor must support for it."""
+        """Return the fault kinds that an executor must support to inject this fault."""
         found = frozenset(kind for _, kind in self.faults)
         return found | {self.prepares} if self.prepares is not None else found
 
@@ -144,7 +151,7 @@ FAULTS = {trouble.name: trouble for trouble in _ALL}
 
 
 def named(name: str) -> NamedFault:
-    """Raises :class:`BadInput` for a name that is not in :data:`FAULTS`."""
+    """Return the fault called ``name``. Raises :class:`BadInput` if it is not in :data:`FAULTS`."""
     if name not in FAULTS:
         raise BadInput(f"there is no fault {name!r}", todo=f"choose from {', '.join(FAULTS)}")
     return FAULTS[name]
@@ -154,12 +161,15 @@ ROLES = (
     *(f"{database}-{role}" for database in DATABASES for role in ("leader", "follower")),
     *("leaver", "newcomer", "first"),
 )
-"""Roles in place of a name: ``first`` is the first node of NODE_IPS; a follower is the first one that is neither leaver
-nor newcomer, if there is one."""
+"""The roles that can be used instead of a node name.
+
+``first`` is the first node in NODE_IPS. A follower role selects the first follower that is neither leaving nor joining,
+if there is one.
+"""
 
 
 def resolve(target: str, view: ClusterView, *, leaver: str = "", newcomer: str = "") -> str:
-    """The name of the node that ``target`` means now; "" if nobody has that role. A node's name is its own."""
+    """Resolve a role to a node name, or to "" if no node has the role. A node name is returned unchanged."""
     if target not in ROLES or view.node(target) is not None:
         return target
     if target == "first":
@@ -175,14 +185,13 @@ def resolve(target: str, view: ClusterView, *, leaver: str = "", newcomer: str =
 
 
 def first_listed(view: ClusterView) -> str:
-    """The node that may found a cluster: the first of NODE_IPS."""
+    """Return the first node in NODE_IPS, which is the only one that can bootstrap a cluster, or "" if not found."""
     node = view.node_at(host_of(view.node_ips[0])) if view.node_ips else None
     return node.name if node is not None else ""
 
 
 def other_end(node: str, view: ClusterView) -> str:
-    """The other node of a bridge fault: nb's leader, or if that is ``node`` itself, the first other member; "" if there
-    is none."""
+    """Return the peer of ``node`` in a bridge fault: the nb leader, or else the first other member, or else ""."""
     leader = _leader(view, Database.NB)
     if leader and leader != node:
         return leader

@@ -1,4 +1,4 @@
-"""The moment at which a fault comes, as far as it decides what the fault does."""
+"""The parts of the cluster state at injection time that determine a fault's effect."""
 
 from __future__ import annotations
 
@@ -13,9 +13,14 @@ LEADER, MEMBER, OUT = "leader", "member", "out"
 
 @dataclass(frozen=True, slots=True)
 class FaultContext:
-    """``running``: members that ran, in the database with fewer of them. ``role`` of the node: LEADER of a database or
-    of both, MEMBER of one that it does not lead, or OUT; "" if no node is hit. ``first``: the node is first in
-    NODE_IPS of the Deployment or of its own pod. ``over``: the last step was done."""
+    """The cluster state when a fault is injected.
+
+    Attributes:
+        running: The number of running members, in the database that has fewer.
+        role: LEADER if the node leads any database, else MEMBER or OUT. It is "" if the fault has no target node.
+        first: Whether the node is first in the NODE_IPS of the Deployment or of its own pod.
+        over: Whether the last step had completed.
+    """
 
     running: int
     role: str = ""
@@ -24,7 +29,7 @@ class FaultContext:
 
 
 def fault_context(view: ClusterView, node: str, *, over: bool = False) -> FaultContext:
-    """The moment of ``view`` for a fault that befalls ``node`` ("" for none)."""
+    """Derive the context of a fault on ``node`` from ``view``. Pass "" if the fault has no target node."""
     running = min(
         len(health.running_hosts(view, database) & set(health.member_hosts(view, database))) for database in DATABASES
     )

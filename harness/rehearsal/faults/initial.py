@@ -1,6 +1,6 @@
-"""Labs that begin in trouble, so that a recovery has something to recover from.
+"""Inject faults before a procedure starts, so that recovery procedures have a broken cluster to work on.
 
-A fault that would end by itself is still active when the command begins; of any other one the consequences are there.
+A temporary fault is still active when the command starts. For any other fault, the consequences are already visible.
 """
 
 from __future__ import annotations
@@ -19,13 +19,13 @@ from harness.executor import LabExecutor, WaitTimeout
 from harness.rehearsal.faults.catalogue import FAULTS, NamedFault
 
 SETTLES = 60.0
-"""Cluster seconds until Kubernetes, raft and the start script have reacted to a fault."""
+"""The cluster seconds that Kubernetes, Raft and the start script need to react to a fault."""
 
 ROWS = 3
-"""Rows that are in both databases before anything goes wrong."""
+"""The number of rows written to both databases before the faults are injected."""
 
 NEW = 100
-"""How far a new address is from the old one."""
+"""The offset between a node's old and new IP address."""
 
 _F = FaultKind
 _DAMAGED = (
@@ -39,13 +39,13 @@ _DAMAGED = (
 )
 
 BEGINNINGS = {**{name: one for name, one in FAULTS.items() if one.hands is None}, **{one.name: one for one in _DAMAGED}}
-"""What can be wrong from the beginning: every fault of a node, and some that only a recovery can mend."""
+"""The available initial faults: all node faults, plus some that only a recovery can fix."""
 
 _FORM = re.compile(r"(?P<fault>[a-z-]+)@(?P<node>[-.a-z0-9]+)")
 
 
 def parse(text: str) -> tuple[str, str]:
-    """``wipe@NODE`` as (fault, node). Raises :class:`BadInput` for anything else."""
+    """Parse a string such as ``wipe@NODE`` into (fault, node). Raises :class:`BadInput` if it is invalid."""
     match = _FORM.fullmatch(text)
     if match is None:
         raise BadInput(f"--begin {text}: this names no fault of a node", todo="FAULT@NODE, as in --begin wipe@NODE")
@@ -57,9 +57,9 @@ def parse(text: str) -> tuple[str, str]:
 
 
 def begin(lab: LabExecutor, spec: ClusterSpec) -> None:
-    """Inject everything that ``spec`` says is wrong from the beginning, in order, and wait until it shows.
+    """Inject the initial faults of ``spec`` in order, and wait for them to take effect.
 
-    Raises :class:`BadInput` for a node that is not there, and for a fault that this lab can't have.
+    Raises :class:`BadInput` if a node does not exist or the lab does not support a fault.
     """
     if not spec.begin:
         return
@@ -71,7 +71,7 @@ def begin(lab: LabExecutor, spec: ClusterSpec) -> None:
             raise BadInput(f"--begin {one.name}@{node}: there is no node {node}", todo=todo)
         if missing := sorted(kind.value for kind in one.kinds - lab.faults):
             raise BadInput(f"--begin {one.name}@{node}: {lab.name} can't do {', '.join(missing)} here")
-    client = lab.client()  # writes rows that can be lost
+    client = lab.client()  # Write some rows, so that data loss is detectable.
     client.start()
     with suppress(WaitTimeout):
         lab.wait(lambda: len(client.history().acknowledged(Database.SB)) >= ROWS, SETTLES, "rows in sb")
@@ -79,7 +79,7 @@ def begin(lab: LabExecutor, spec: ClusterSpec) -> None:
     if copies := [Fault(one.prepares, (node,)) for one, node in chosen if one.prepares is not None]:
         for fault in copies:
             lab.inject(fault)
-        for database in DATABASES:  # another leader, so that old copies of files differ from what is there now
+        for database in DATABASES:  # Change the leader, so that the saved file copies become outdated.
             if (pair := lab.view().leader(database)) is not None:
                 lab.move_leadership(database, pair[0])
         lab.wait(lambda: not health.all_problems(lab.view()), 2 * SETTLES, "leadership to move")
@@ -104,7 +104,7 @@ def _happen(lab: LabExecutor, one: NamedFault, node: str) -> None:
 
 def _kick(lab: LabExecutor, node: str) -> None:
     def is_kicked(database: Database) -> bool:
-        """Whether the leader has removed the node's server; if not, kick it."""
+        """Return whether the leader has removed the node's server. Kick the server if it is still a member."""
         view = lab.view()
         if (pair := view.leader(database)) is None or pair[1].change_pending:
             return False

@@ -1,8 +1,8 @@
-"""Injects the faults of a case at their places: an executor between the runner and the lab.
+"""Inject the faults of a case through an executor that sits between the runner and the lab.
 
-The runner does not know of it. It is told which step is running, sees every change on its way to the lab, and does what
-the case says: faults of nodes by the lab, faults of the operator by dropping or delaying answers, and the actions of
-second operators and automation.
+The wrapper is transparent to the runner. It tracks the current step and intercepts every change sent to the lab. It
+delegates node faults to the lab and simulates operator faults by dropping or delaying responses. It also drives
+concurrent operators and automation.
 """
 
 from __future__ import annotations
@@ -39,35 +39,37 @@ EXECS = (
     *("kick", "move_leadership", "remove_directory", "set_aside", "found_cluster", "restore", "reset_agents"),
     "remove_chassis",
 )
-"""Changes that are commands in a pod or on a node."""
+"""The changes that run as commands in a pod or on a node."""
 
 AT_ONCE = (
     *(OperatorFault.RESET, OperatorFault.HELM, OperatorFault.REINSTALL),
     *(OperatorFault.TEMPLATE, OperatorFault.HOLDS, OperatorFault.LETS_GO),
 )
-"""Automation, and people, who do all they do at once."""
+"""Interference by automation or other operators that completes immediately."""
 
 SESSION_LOST_FOR = 600.0
 STALE_LOOKS = 3
 SLOW_ANSWER, SLOW_FOR = 15.0, 120.0
 CLOCK_AHEAD = 3600.0
 AUTOMATION_KICKS_FOR = 60.0
-"""Cluster seconds for which automation goes on kicking servers that it does not know."""
+"""The cluster seconds for which automation keeps kicking unknown servers."""
 
 T = TypeVar("T")
 Comes = Callable[[PlannedFault], bool]
-"""Whether a fault comes now."""
+"""A predicate that returns whether a fault is due now."""
 Choose = Callable[[str, int], int]
-"""Draws a number below the given one for the choice of this name."""
+"""A function that takes the name of a choice and a limit, and returns a number below the limit."""
 
 
 class NoEffect(BaseException):
-    """No fault has changed anything, and none can any more: the rest is the run without faults. Not to be caught by a
-    step, like :class:`harness.runner.session.OperatorDied`."""
+    """Raised when no fault has had an effect and none still can, so the rest would equal the fault-free run.
+
+    Like :class:`harness.runner.session.OperatorDied`, this is a BaseException so that steps do not catch it.
+    """
 
 
 class InjectedFault:
-    """A fault that was injected, and whether it had an effect: at once, or later for one such as a full disk."""
+    """An injected fault and whether it had an effect. Some faults, such as a full disk, take effect only later."""
 
     def __init__(self, lab: LabExecutor, hit: PlannedFault, moment: FaultContext) -> None:
         self.hit = hit
@@ -80,7 +82,7 @@ class InjectedFault:
         self._waiting: list[tuple[Fault, int]] = []
 
     def inject(self, fault: Fault) -> None:
-        """Inject ``fault``, and remember whether it changes anything."""
+        """Inject ``fault`` and track whether it has an effect."""
         if fault.kind in LATENT:
             self._waiting.append((fault, self._lab.felt(fault)))
             self._lab.inject(fault)
@@ -88,15 +90,20 @@ class InjectedFault:
             self.changed |= self._lab.inject(fault)
 
     def look(self) -> None:
-        """Until its power goes, a disk that forgets does no harm; by then fewer members may run."""
+        """Update the count of running members until the node loses power.
+
+        A disk that drops writes is harmless until then, and fewer members may be running by that time.
+        """
         if self._lab.now() < self._harmless_until:
             running = min(self.moment.running, fault_context(self._lab.view(), "").running)
             self.moment = replace(self.moment, running=running)
 
     @property
     def has_no_effect(self) -> bool:
-        """Whether it has had no effect and can't have one any more. For faults of the operator only the end of the run
-        tells."""
+        """Return whether the fault has had no effect and can no longer have one.
+
+        For operator faults outside :data:`AT_ONCE`, this is known only when the run ends, so the result is False.
+        """
         hands = fault_catalogue.named(self.hit.trouble).hands
         return not (self.changed or self._waiting) and (hands is None or hands in AT_ONCE)
 
@@ -105,11 +112,13 @@ class InjectedFault:
 
 
 class FaultInjector(ExecutorWrapper):
-    """Injects the faults of ``case`` into ``lab``. ``observer`` hears what is excused by them, and judges what others
-    do. ``affected_nodes`` are the names of the nodes that faults have hit, and ``left`` the nodes that were left broken
-    in the end. ``reached`` is called wherever faults may come, before they do.
+    """An executor wrapper that injects the faults of ``case`` into ``lab``.
 
-    Raises :class:`BadInput` if the lab can't do one of the faults.
+    ``observer`` is notified of the exemptions that faults cause, and checks the actions of other operators. ``reached``
+    is called at every injection point, before any fault is injected. ``affected_nodes`` names the nodes that faults
+    targeted, and ``left`` names those that stay broken at the end.
+
+    Raises :class:`BadInput` if the lab does not support one of the faults.
     """
 
     def __init__(
@@ -139,7 +148,7 @@ class FaultInjector(ExecutorWrapper):
         self._stale: list[ClusterView] = []
         self._shows_old_looks: InjectedFault | None = None
         self._lasting: dict[OperatorFault, tuple[InjectedFault, float]] = {}
-        """A lost lock, slow answers and a clock that is ahead, each with its beginning."""
+        """The active lost-lock, slow-response and clock faults, each with its start time."""
         self._let_go = False
         self._before: ClusterView | None = None
         self._earlier: ClusterView | None = None
@@ -164,16 +173,16 @@ class FaultInjector(ExecutorWrapper):
 
     @property
     def effects(self) -> list[bool]:
-        """For each fault that came, whether it had an effect."""
+        """Return whether each injected fault had an effect."""
         return [injected.had_effect() for injected in self._injected]
 
     @property
     def moments(self) -> tuple[FaultContext, ...]:
-        """The state of the cluster when each fault came."""
+        """Return the cluster state at the time each fault was injected."""
         return tuple(injected.moment for injected in self._injected)
 
     def watch(self, progress: Progress) -> None:
-        """Hear of the runner's progress."""
+        """Record a progress event of the runner and inject the faults that are due."""
         self._timeline.told(progress)
         for injected in self._injected:
             injected.look()
@@ -192,12 +201,11 @@ class FaultInjector(ExecutorWrapper):
             self._fire(Position.AFTER)
 
     def become(self, case: Case) -> None:
-        """Go on with the faults of ``case``. None has come until now."""
+        """Continue with the faults of ``case``. No fault may have been injected yet."""
         self._case, self._hits, self._reached = case, list(case.hits), None
 
     def revive(self) -> None:
-        """Let an operator begin again: with a fresh view, and with all answers. Faults that have not come by now never
-        will."""
+        """Clear the operator faults so that the operator can retry, and discard all faults that are still pending."""
         if self._reached is not None:
             self._reached(lambda _hit: True)
         self._dead = False
@@ -208,14 +216,16 @@ class FaultInjector(ExecutorWrapper):
         self._awaited.clear()
 
     def heal(self, choose: Choose) -> None:
-        """End all faults of networks, machines and disks. If the case heals only a core, ``choose`` draws it once, and
-        the other nodes stay broken."""
+        """End all network, machine and disk faults.
+
+        If the case uses partial healing (``core``), ``choose`` selects once which nodes stay broken.
+        """
         if self._case.core and self._ended:
             return
         self._ended = True
         done = [fault for _, fault, _ in self._lab.fired()]
         if self._case.core and self._broken:
-            # Draw the nodes that stay broken.
+            # Select the nodes that stay broken.
             may = partial_heal.spare_sets(self._lab.view(), [*self._broken])
             self.left = may[choose(partial_heal.CHOICE, len(may))]
             words = f"left broken: {', '.join(self.left)}" if self.left else "all that is broken is mended"
@@ -229,18 +239,18 @@ class FaultInjector(ExecutorWrapper):
                 self._lab.inject(fault)
 
     def await_others(self, seconds: float) -> None:
-        """Let second operators go on until they are done or give up, for at most ``seconds`` of cluster time."""
+        """Wait up to ``seconds`` of cluster time for concurrent operators to finish or give up."""
         with suppress(WaitTimeout):
             self.wait(
                 lambda: all(one.over for _, one, _ in self._second_operators), seconds, "the second operator to be done"
             )
 
     def stop_others(self) -> None:
-        """Stop second operators and automation."""
+        """Stop the threads of all concurrent operators."""
         for _, operator, _ in self._second_operators:
             operator.stop()
 
-    # -- what passes through ------------------------------------------------------------------------------------
+    # -- Intercepted executor calls --
 
     def perform(self, action: Action[T]) -> T:
         if self._dead:
@@ -278,7 +288,7 @@ class FaultInjector(ExecutorWrapper):
         return self._stale.pop()
 
     def _hampered(self, view: ClusterView) -> ClusterView:
-        """``view`` as it arrives: late, or with the times of a clock that is ahead."""
+        """Apply the slow-response and clock faults by delaying ``view`` or shifting its pod timestamps."""
         slow, since = self._lasting.get(OperatorFault.SLOW, (None, 0.0))
         if slow is not None and view.at < since + SLOW_FOR:
             slow.changed = True
@@ -305,16 +315,16 @@ class FaultInjector(ExecutorWrapper):
         return self._lab.wait(looked, timeout, reason)
 
     def _others(self) -> None:
-        """Give second operators and automation their turn."""
+        """Let concurrent operators and automation act."""
         for injected, operator, leaver in self._second_operators:
             self._turn(injected, operator, leaver)
         if self._kicks_strangers is not None and self._lab.now() <= self._kicks_until:
             self._kick(self._kicks_strangers)
 
-    # -- troubles -----------------------------------------------------------------------------------------------
+    # -- Faults --
 
     def _due(self, position: Position) -> list[PlannedFault]:
-        """Take out the faults that come now."""
+        """Remove and return the faults that are due at ``position`` of the current step."""
 
         def comes(hit: PlannedFault) -> bool:
             return hit.step == self._step and hit.position is position
@@ -334,7 +344,7 @@ class FaultInjector(ExecutorWrapper):
 
     @property
     def _calm(self) -> bool:
-        """Whether no fault is active or still to come."""
+        """Return whether no fault is active or pending."""
         to_come = self._hits or self._awaited or self._stale or self._answer_is_lost or self._dead or self._lasting
         now = self._lab.now()
         return (
@@ -359,12 +369,14 @@ class FaultInjector(ExecutorWrapper):
             self._to_operator(injected, trouble.hands)
 
     def _node_of(self, hit: PlannedFault) -> str:
-        """The node that the fault would hit now; "" if nobody has that role, or if it is the operator's."""
+        """Resolve the fault's target node. Return "" for an operator fault or if no node has the role."""
         return resolve(hit.node, self._lab.view(), leaver=self._case.leaver, newcomer=self._case.newcomer)
 
     def _expect_election(self, database: Database | None) -> None:
-        """Arm the faults that are to come at the next election of this step's database, which may happen in a later
-        step; of any database if the step is about none. After the run no such fault comes any more."""
+        """Arm this step's ELECTED faults for the next election in ``database``, or in any database if it is None.
+
+        The election may occur during a later step. The faults are discarded when the run ends.
+        """
         for hit in self._due(Position.ELECTED):
             self._awaited.append(hit)
             databases = (database,) if database is not None else DATABASES
@@ -395,12 +407,12 @@ class FaultInjector(ExecutorWrapper):
         for after, kind in trouble.faults:
             fault = Fault(kind, () if kind is FaultKind.HEAL else ends)
             if kind is FaultKind.PARTITION and not after:
-                # The nodes that are cut off already are cut off again, so that all are on one side.
+                # Include the nodes that are already partitioned, so that all are on the same side.
                 cuts = [one for _, one, _ in self._lab.fired() if one.kind in (kind, FaultKind.HEAL)]
                 apart = cuts[-1].nodes if cuts and cuts[-1].kind is kind else ()
                 fault = Fault(kind, tuple(dict.fromkeys((*apart, node))))
             if kind in ENDS and self._case.core:
-                continue  # a case that heals only a core does so at the end
+                continue  # With partial healing, faults are healed only at the end.
             if after:
                 self._lab.arm(FaultPlan((TimedFault(after, fault),)))
             else:
@@ -410,7 +422,7 @@ class FaultInjector(ExecutorWrapper):
         match hands:
             case OperatorFault.PAUSES:
                 injected.changed = True
-                # Let time pass without this operator; second operators and automation go on.
+                # Advance time for this operator while concurrent operators keep running.
                 until = self._lab.now() + SESSION_LOST_FOR
                 while self._second_operators and self._lab.now() < until:
                     self._lab.sleep(1.0)
@@ -452,7 +464,7 @@ class FaultInjector(ExecutorWrapper):
     def _put_back(self, injected: InjectedFault, act: Callable[[LabExecutor], bool]) -> None:
         injected.changed = act(self._lab)
         if injected.changed:
-            self._world.excuse(self._lab.now())  # a rollout that no operator steers any more
+            self._world.excuse(self._lab.now())  # No operator controls the resulting rollout.
 
     def _kick(self, injected: InjectedFault) -> None:
         if self._before_all.kick_strangers(Session(self._lab, self._observer, AUTOMATION)):
@@ -482,8 +494,10 @@ class FaultInjector(ExecutorWrapper):
             self._world.taken_out.add(leaver)
 
     def _is_out(self, address: str) -> bool:
-        """Whether a member is gone altogether. An operator that stopped before the last step may have removed it all
-        the same."""
+        """Return whether ``address`` is absent from NODE_IPS and from both databases.
+
+        An operator may have removed the member even if it stopped before its last step.
+        """
         view = self._lab.view()
         hosts = [member_hosts(view, database) for database in DATABASES]
         return all(hosts) and not any(address in known for known in (view.node_ips, *hosts))

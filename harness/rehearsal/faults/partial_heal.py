@@ -1,8 +1,8 @@
-"""Heals only some of the broken nodes at the end of a run, as drawn by chance.
+"""Heal only a random subset of the broken nodes at the end of a run.
 
-A test that always heals everything never sees a cluster wait for a node that it does not need. So some broken nodes
-stay broken, as long as the others are a majority of every configuration; the others must then come to order by
-themselves (TigerBeetle's VOPR: "liveness on a core").
+A test that always heals every node cannot detect a cluster that waits for a node it does not need. Some nodes therefore
+stay broken, provided that the rest form a majority of every configuration. The rest must then become healthy on their
+own (TigerBeetle's VOPR: "liveness on a core").
 """
 
 from __future__ import annotations
@@ -20,17 +20,19 @@ from harness.cluster.problem_tags import Mismatch
 from harness.util.tagged_text import find_tag
 
 CHOICE = "core: left broken"
-"""The name of this choice on the tape: an index into :func:`spare_sets`; 0 heals everything."""
+"""The name of this choice on the tape. Its value is an index into :func:`spare_sets`, where 0 heals all nodes."""
 
 
 def is_lasting(kinds: Iterable[FaultKind]) -> bool:
-    """Whether a node stays broken by faults of these kinds until another fault ends them."""
+    """Return whether any of these fault kinds persists until it is explicitly ended."""
     return not LASTING.isdisjoint(kinds)
 
 
 def spare_sets(view: ClusterView, broken: Sequence[str]) -> list[tuple[str, ...]]:
-    """Sets of ``broken`` nodes that may stay broken, the smallest first, beginning with the empty one: the other
-    servers, once healed, are a majority of every configuration that any server knows."""
+    """Return the subsets of ``broken`` that may stay broken, ordered by size and starting with the empty set.
+
+    A subset qualifies if the other servers, once healed, form a majority of every configuration that a server reports.
+    """
     sizes = range(len(broken) + 1)
     sets = [some for size in sizes for some in combinations(broken, size)]
     return [some for some in sets if not some or all(_suffices(view, one, broken, some) for one in DATABASES)]
@@ -50,8 +52,10 @@ def _suffices(view: ClusterView, database: Database, broken: Sequence[str], left
 
 
 def cuts_to_restore(done: Sequence[Fault], left: Sequence[str]) -> Iterator[Fault]:
-    """Faults that cut the nodes ``left`` off again after all networks were healed; ``done`` are the faults so far, in
-    order."""
+    """Yield the faults that isolate the nodes in ``left`` again after the whole network was healed.
+
+    ``done`` lists the faults injected so far, in order.
+    """
     apart = [fault for fault in done if fault.kind is FaultKind.PARTITION]
     for fault in [*(one for one in done if one.kind is not FaultKind.PARTITION), *apart[-1:]]:
         if fault.kind is FaultKind.BRIDGE:
@@ -63,26 +67,28 @@ def cuts_to_restore(done: Sequence[Fault], left: Sequence[str]) -> Iterator[Faul
 
 
 def seen(view: ClusterView, left: Sequence[str]) -> ClusterView:
-    """``view`` without the answers of servers on nodes that were left broken."""
+    """Return ``view`` without the reports of servers on nodes that were left broken."""
     return replace(view, reports=tuple(one for one in view.reports if one.node not in left)) if left else view
 
 
 def problems(view: ClusterView, left: Sequence[str]) -> list[str]:
-    """What is not in order among the healed nodes."""
+    """Return the health problems of the cluster, ignoring the nodes that were left broken."""
     hosts = [node.address for node in view.nodes if node.name in left]
     return health.all_problems(seen(view, left), ignore=hosts)
 
 
 def excuses(view: ClusterView, left: Sequence[str], newcomer: str, words: Sequence[str]) -> tuple[str, ...]:
-    """Each of ``words`` (what is not in order) with the broken node of ``left`` that it waits for. Empty if one of them
-    names no broken node: then the broken nodes are no excuse."""
+    """Prefix each problem in ``words`` with the broken node in ``left`` that explains it.
+
+    Return an empty tuple if any problem is not explained by a broken node.
+    """
     nodes = {one: _waits_for(view, left, newcomer, one) for one in words}
     return tuple(f"{nodes[one]} was left broken: {one}" for one in words) if all(nodes.values()) else ()
 
 
 def _waits_for(view: ClusterView, left: Sequence[str], newcomer: str, words: str) -> str:
     nodes = [node for node in view.nodes if node.name in left]
-    if (mismatch := find_tag(words, Mismatch)) is not None:  # The lists may differ only in broken nodes.
+    if (mismatch := find_tag(words, Mismatch)) is not None:  # The address lists may differ only in broken nodes.
         apart = mismatch.hosts
         return next((n.name for n in nodes if n.address in apart), "") if apart <= {n.address for n in nodes} else ""
     if health.CHANGE_PENDING in words and newcomer in left:

@@ -1,8 +1,9 @@
-"""A second operator: another run of a procedure, in a thread that takes turns with the first one.
+"""Simulate a concurrent operator, whose procedure runs in a thread that alternates with the main run.
 
-Only one of the two acts at any time. The second goes on, until it waits again, whenever the first one looks at the
-cluster while it waits. So a run stays deterministic, and both interleave as the commands of two people do who wait for
-the same pods."""
+Only one thread is active at a time. Whenever the first operator polls the cluster during a wait, the second runs until
+its own next wait. This keeps the run deterministic, and interleaves the commands like those of two people who wait for
+the same pods.
+"""
 
 from __future__ import annotations
 
@@ -22,10 +23,9 @@ from harness.runner.executor_wrapper import ExecutorWrapper
 T = TypeVar("T")
 
 MAX_RETRIES = 3
-"""How often the second operator types the command again after it stopped."""
+"""The maximum number of times that the second operator reruns a stopped command."""
 RETRY_DELAY = 150.0
-"""Cluster seconds before the first retry. Each retry waits longer, so that two operators do not stop each other for
-ever."""
+"""The cluster seconds before the first retry. The delay grows with each retry to prevent a livelock."""
 
 
 class _Left(BaseException):
@@ -33,8 +33,11 @@ class _Left(BaseException):
 
 
 class SecondOperator(ExecutorWrapper):
-    """Makes a plan and runs it. ``tell`` is called with what it does; ``changed`` says whether it has changed anything,
-    ``done`` whether it finished."""
+    """An operator that creates a plan and runs it in its own thread.
+
+    ``tell`` receives its progress messages. ``changed`` records whether it modified the cluster, and ``done`` whether
+    it finished.
+    """
 
     def __init__(self, lab: LabExecutor, make: Callable[[], Plan], tell: Callable[[str], None]) -> None:
         super().__init__(lab)
@@ -51,7 +54,7 @@ class SecondOperator(ExecutorWrapper):
         self._thread.start()
 
     def turn(self) -> None:
-        """Go on until it waits again or is done. Raises an error of the machinery, not of the procedure."""
+        """Run the operator until it waits or finishes. Unexpected errors propagate, but procedure failures do not."""
         if self.over or self.inner.now() < self._sleeps_until:
             return
         self._mine.release()
@@ -60,7 +63,7 @@ class SecondOperator(ExecutorWrapper):
             raise self._failure
 
     def stop(self) -> None:
-        """Stop it for good. Safe to call twice."""
+        """Stop the operator permanently. This method is idempotent."""
         self._leaves = True
         self._mine.release()
         self._thread.join()
@@ -83,8 +86,7 @@ class SecondOperator(ExecutorWrapper):
             self._theirs.release()
 
     def _typed(self, *, again: bool) -> bool:
-        """Make the plan and run it once; returns whether nothing is left to do. A plan that is refused is tried again
-        like one that stopped."""
+        """Create the plan and run it once. Return True if it is complete, or False if it was refused or stopped."""
         try:
             plan = self._make()
             Runner(self, plan, watch=self._watch, pace=Pace()).run()
@@ -105,7 +107,7 @@ class SecondOperator(ExecutorWrapper):
         elif progress.kind == "done" and not progress.step.read_only:
             self.changed = True
 
-    # -- the executor that its runner knows -----------------------------------------------------------------------
+    # -- Executor methods called by this operator's runner --
 
     def wait(self, condition: Callable[[], T | None], timeout: float, reason: str) -> T:
         deadline = self.inner.now() + timeout
@@ -134,20 +136,19 @@ NODE_IPS, OVN_DB_IPS = "NODE_IPS", "OVN_DB_IPS"
 
 @dataclass(frozen=True, slots=True)
 class Before:
-    """What these programs know: the cluster's values when the plan began."""
+    """Automation that acts on outdated information: the cluster's state from before the plan started."""
 
     view: ClusterView
 
-    # -- configuration ------------------------------------------------------------------------------------------
+    # -- Configuration --
 
     def put_back_node_ips(self, lab: LabExecutor) -> bool:
-        """Put NODE_IPS back. Returns whether that changed anything, as the methods below do."""
+        """Revert NODE_IPS. Like the other methods of this class, return whether anything changed."""
         old, new = self.view.workload(CENTRAL), lab.view().workload(CENTRAL)
         return old is not None and new is not None and _env(lab, old, new, NODE_IPS)
 
     def put_back_chart(self, lab: LabExecutor) -> bool:
-        """What ``helm upgrade`` does: it puts back NODE_IPS and replicas of ovn-central, and OVN_DB_IPS of every
-        workload."""
+        """Simulate ``helm upgrade``: revert ovn-central's NODE_IPS and replicas, and every workload's OVN_DB_IPS."""
         changed = self.put_back_node_ips(lab)
         for old in self.view.workloads:
             new = lab.view().workload(old.name)
@@ -160,7 +161,7 @@ class Before:
         return changed
 
     def put_back_all(self, lab: LabExecutor) -> bool:
-        """What Kube-OVN's install script does: it labels nodes, then puts back what the chart does."""
+        """Simulate Kube-OVN's install script: restore the node labels, then revert the same values as the chart."""
         changed = False
         key = self.view.label[0]
         for node in self.view.nodes:
@@ -170,7 +171,7 @@ class Before:
                 changed = True
         return self.put_back_chart(lab) or changed
 
-    # -- membership ---------------------------------------------------------------------------------------------
+    # -- Membership --
 
     def kick_strangers(self, lab: LabExecutor) -> bool:
         """Kick every server whose address was not in NODE_IPS before the procedure (ovn-kubernetes #1747)."""
@@ -187,13 +188,13 @@ class Before:
 
 
 def change_template(lab: LabExecutor) -> bool:
-    """Somebody gives ovn-central one more variable. Returns whether that restarts pods at once, which nobody steers."""
+    """Add an environment variable to ovn-central. Return whether this starts an uncontrolled rollout."""
     lab.set_env("Deployment", CENTRAL, "OVN_LEADER_PROBE_INTERVAL", "6")
     return not _is_held(lab)
 
 
 def hold(lab: LabExecutor, *, held: bool) -> bool:
-    """Somebody pauses ovn-central's rollout, or resumes it. Returns whether that changed anything."""
+    """Pause or resume the rollout of ovn-central. Return whether its state changed."""
     if _is_held(lab) is held:
         return False
     (lab.pause if held else lab.resume)(CENTRAL)
@@ -214,7 +215,7 @@ def _env(lab: LabExecutor, old: Workload, new: Workload, variable: str) -> bool:
 
 
 def bystander(view: ClusterView, about: tuple[str, ...]) -> str:
-    """The last member whose node is not in ``about``; "" if there is none."""
+    """Return the last member node that is not in ``about``, or "" if there is none."""
     hosts = health.member_hosts(view, DATABASES[0])
     found = [node.name for node in view.labelled() if node.address in hosts and node.name not in about]
     return found[-1] if found else ""

@@ -1,4 +1,4 @@
-"""Covering arrays: few rows of values in which any two values meet that may."""
+"""Generate pairwise covering arrays: small sets of rows that contain every allowed pair of values."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterator, Sequence
 from itertools import combinations
 
 Meets = Callable[[int, int, int, int], bool]
-"""``meets(a, b, c, d)``: whether value b of factor a and value d of factor c may stand in one row (a < c)."""
+"""``meets(a, b, c, d)`` returns whether value b of factor a and value d of factor c may share a row (a < c)."""
 
 Pair = tuple[int, int, int, int]
 
@@ -16,18 +16,17 @@ def always(a: int, b: int, c: int, d: int) -> bool:
 
 
 def value_pairs(sizes: Sequence[int], meets: Meets = always) -> Iterator[Pair]:
-    """All pairs of values that may meet."""
+    """Yield every allowed pair of values."""
     for a, c in combinations(range(len(sizes)), 2):
         for b in range(sizes[a]):
             yield from ((a, b, c, d) for d in range(sizes[c]) if meets(a, b, c, d))
 
 
 def covering_rows(sizes: Sequence[int], meets: Meets = always) -> Iterator[tuple[int, ...]]:
-    """A covering array: few rows of values, one for each factor with ``sizes[i]`` of them, until every pair that may
-    meet in a row has met. A pair that fits no whole row is left out.
+    """Yield rows until every allowed pair of values is covered. Factor ``i`` has ``sizes[i]`` values.
 
-    Greedy, a row at a time, as AETG does (Cohen and others, IEEE TSE 23(7), 1997), but without chance: every process
-    finds the same rows.
+    A pair is skipped if no complete row can contain it. Rows are built greedily, one at a time, as in AETG (Cohen and
+    others, IEEE TSE 23(7), 1997). No randomness is used, so every process generates the same rows.
     """
     todo = dict.fromkeys(value_pairs(sizes, meets))
     while todo:
@@ -44,7 +43,7 @@ def covering_rows(sizes: Sequence[int], meets: Meets = always) -> Iterator[tuple
 def _completed(
     row: dict[int, int], sizes: Sequence[int], meets: Meets, todo: dict[Pair, None]
 ) -> dict[int, int] | None:
-    """``row`` with a value for every factor, each the one that adds most new pairs; None if no values fit."""
+    """Complete ``row``, preferring the values that cover the most new pairs. Return None if that is impossible."""
     if len(row) == len(sizes):
         return row
     factor = min(f for f in range(len(sizes)) if f not in row)

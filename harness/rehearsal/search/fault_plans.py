@@ -1,6 +1,6 @@
-"""Fault plans: every single fault, pairs of faults as a covering array, or all pairs.
+"""Generate and order fault plans: single faults, a covering array of pairs, or all pairs.
 
-A plan is a case with hits. All functions are pure: the same survey gives the same plans, in the same order.
+A fault plan is a case with ``hits``. All functions are pure, so the same survey gives the same plans in the same order.
 """
 
 from __future__ import annotations
@@ -18,44 +18,50 @@ from harness.rehearsal.search.single_faults import Place, single_faults, spread
 from harness.tape import Source
 
 DEPTHS = (0, 2, 3, 4)
-"""Schedules are drawn evenly (0), or with priorities that change this many less one times (PCT)."""
+"""The schedule depths. 0 samples uniformly; depth d uses priorities that change d - 1 times (PCT)."""
 PAIRS = ("covering", "all")
-"""Ways to try two faults in one run: few runs in which any two values meet, or every pair there is."""
+"""The strategies for two faults per run: a pairwise covering array, or every possible pair."""
 
 ROUNDS = 4
-"""Rounds of the network in which :func:`shuffled` mixes a number."""
+"""The number of rounds in the Feistel network of :func:`shuffled`."""
 
 
 def schedules(count: int, seed: int | None = None) -> list[Source]:
-    """``count`` schedules: that of ``seed`` (None: the happy one), then others that are drawn evenly or with priorities
-    (PCT), in turn."""
+    """Return ``count`` schedules. The first uses ``seed``, where None selects the default schedule.
+
+    The others cycle through :data:`DEPTHS`, so they are sampled either uniformly or with priorities (PCT).
+    """
     return [Source(seed), *(Source((seed or 0) + n, DEPTHS[n % len(DEPTHS)]) for n in range(1, count))]
 
 
 def under(cases: Sequence[Case], sources: Sequence[Source]) -> Iterator[Case]:
-    """Each case under each schedule, schedule by schedule: the first ``len(cases)`` are all cases under the first.
-    Under every other one only a core is healed at the end (:mod:`harness.rehearsal.faults.partial_heal`)."""
+    """Yield all cases under the first schedule, then all cases under the second, and so on.
+
+    Every schedule after the first uses partial healing (:mod:`harness.rehearsal.faults.partial_heal`).
+    """
     for number, source in enumerate(sources):
         yield from (_nth(case, number, source) for case in cases)
 
 
 def _nth(case: Case, number: int, source: Source) -> Case:
-    """The case under ``source``. From the second schedule on only a core is healed at the end."""
+    """Return ``case`` under the schedule ``source``, with partial healing for every schedule after the first."""
     return replace(case.under(source), core=case.core or number > 0)
 
 
 def in_rounds(cases: Sequence[Case], changing: Collection[int] = ()) -> list[Case]:
-    """``cases`` in an order that shows the whole procedure early: the first round has one case for each cell of the
-    step x fault matrix, the second another one for each, and so on. Each round begins with the steps ``changing``, and
-    goes along the diagonals of the matrix, so that its first few dozen cases have each of these steps and each kind of
-    fault."""
+    """Order ``cases`` so that the early runs cover the whole procedure.
+
+    Each round contains one case for each cell of the step x fault matrix. A round starts with the steps in ``changing``
+    and follows the diagonals of the matrix. Its first few dozen cases therefore include each of these steps and each
+    fault type.
+    """
     kinds = {name: number for number, name in enumerate(sorted({hit.trouble for case in cases for hit in case.hits}))}
     seen: Counter[tuple[tuple[int, str], ...]] = Counter()
     placed: list[tuple[int, bool, int, Case]] = []
     for case in spread(cases):
         cell = tuple((hit.step, hit.trouble) for hit in case.hits)
         diagonal = sum(kinds[hit.trouble] - hit.step for hit in case.hits[:1])
-        # Steps of two: every second kind of fault first, then the others, so that all of them come early.
+        # Use a stride of two (every second fault type, then the rest), so that all types appear early.
         reads = all(hit.step not in changing for hit in case.hits)
         placed.append((seen[cell], reads, 2 * diagonal % max(1, len(kinds)), case))
         seen[cell] += 1
@@ -63,10 +69,10 @@ def in_rounds(cases: Sequence[Case], changing: Collection[int] = ()) -> list[Cas
 
 
 def shuffled(count: int) -> Iterator[int]:
-    """Each number below ``count`` once, in a random order that is always the same, without a list of them.
+    """Yield each number below ``count`` once, in a fixed pseudorandom order and in constant memory.
 
-    A Feistel network of four rounds over the next power of four; results beyond the range are sent through once more
-    (cycle walking: Black and Rogaway, CT-RSA 2002).
+    This uses a four-round Feistel network over the next power of four. Results outside the range are fed through the
+    network again (cycle walking: Black and Rogaway, CT-RSA 2002).
     """
     half = max(1, ((count - 1).bit_length() + 1) // 2)
     for number in range(count):
@@ -85,8 +91,10 @@ def _sent(value: int, half: int) -> int:
 
 
 class AllPairs:
-    """``case`` with any two single faults, the earlier first, under each of ``sources``: millions, which are made as
-    they are asked for, in an order of no pattern, so that the first of them are a fair sample."""
+    """All variants of ``case`` with two faults, the earlier one first, under each schedule in ``sources``.
+
+    There can be millions, so they are generated lazily. The order is pseudorandom, so any prefix is an unbiased sample.
+    """
 
     def __init__(self, case: Case, hits: Sequence[PlannedFault], sources: Sequence[Source]) -> None:
         self._case = case
@@ -99,7 +107,7 @@ class AllPairs:
     def __iter__(self) -> Iterator[Case]:
         for index in shuffled(len(self)):
             pair, number = divmod(index, len(self._sources))
-            second = (1 + isqrt(1 + 8 * pair)) // 2  # if it is fault n, n(n-1)/2 pairs have a smaller second fault
+            second = (1 + isqrt(1 + 8 * pair)) // 2  # For second fault n, n(n-1)/2 pairs have a smaller second fault.
             hits = self._hits[pair - comb(second, 2)], self._hits[second]
             yield _nth(replace(self._case, hits=hits), number, self._sources[number])
 
@@ -107,16 +115,17 @@ class AllPairs:
 def all_pairs(
     case: Case, places: Sequence[Place], troubles: Sequence[NamedFault], sources: Sequence[Source] = ()
 ) -> AllPairs:
-    """``case`` with any two single faults, under its own schedule if no ``sources`` are given. There are some millions:
-    many nights' work."""
+    """Return the variants of ``case`` for all pairs of faults. ``sources`` defaults to the case's own schedule.
+
+    There are typically millions of pairs, which take many nights to run.
+    """
     hits = [single.hits[0] for single in single_faults(case, places, troubles)]
     return AllPairs(case, hits, sources or (case.source,))
 
 
 @dataclass(frozen=True, slots=True)
 class _Factors:
-    """The six factors of a pair: place, fault and node of the first fault, then of the second. Node 0 stands for the
-    operator."""
+    """The six factors of a pair: injection point, fault type and node for each fault. Node 0 is the operator."""
 
     places: Sequence[Place]
     troubles: Sequence[NamedFault]
@@ -130,7 +139,7 @@ class _Factors:
     def meets(self, a: int, b: int, c: int, d: int) -> bool:
         kinds = a % 3, c % 3
         if kinds == (0, 0):
-            return b <= d  # the first fault does not come after the second
+            return b <= d  # The first fault must not occur after the second.
         if a // 3 != c // 3:
             return True
         if kinds == (1, 2):
@@ -140,7 +149,7 @@ class _Factors:
         return True
 
     def another(self, trouble: int) -> int:
-        """The next fault that hits the same: a node, or the operator."""
+        """Return the index of the next fault with the same kind of target (node or operator)."""
         order: list[int] = [*range(trouble + 1, len(self.troubles)), *range(trouble + 1)]
         return next(n for n in order if (self.troubles[n].hands is None) == (self.troubles[trouble].hands is None))
 
@@ -150,10 +159,10 @@ class _Factors:
 
 
 def pairs(case: Case, places: Sequence[Place], troubles: Sequence[NamedFault]) -> Iterator[Case]:
-    """``case`` with two faults, in few plans: any two places, any two troubles, any trouble and any place, any two
-    nodes and so on meet in some plan, as far as they can meet.
+    """Yield a small set of two-fault variants of ``case`` that covers the factors pairwise.
 
-    Where both faults would be the same, the second is another trouble.
+    Every allowed combination of two factor values (injection points, fault types and nodes) appears in some row of the
+    array. If a row has two identical faults, the second is replaced with another fault type.
     """
     names = dict.fromkeys(name for place in places for name, _ in place.nodes)
     factors = _Factors(places, troubles, ("", *names))

@@ -1,7 +1,7 @@
-"""Shrinks a failing case: fewest faults, then fewest differences from the usual schedule, then fewest nodes.
+"""Shrink a failing case by minimizing its faults, then its deviations from the default schedule, then its nodes.
 
-Everything tried is an ordinary case, so the result can be replayed. It must fail in the same way: with the same verdict
-for the same kind of reason, or as ``same`` says.
+Every candidate is an ordinary case, so the result can be replayed. A candidate must fail with the same verdict and the
+same kind of reason, unless the caller supplies its own predicate as ``same``.
 """
 
 from __future__ import annotations
@@ -23,12 +23,12 @@ T = TypeVar("T")
 Same = Callable[[RunSummary], bool]
 
 RUNS = 200
-"""Runs that shrinking one failure may take, unless the caller says otherwise."""
+"""The default maximum number of runs for shrinking one failure."""
 
 
 @dataclass(frozen=True, slots=True)
 class Shrunk:
-    """The result: ``summary`` of the smallest case found, after ``runs`` runs; ``whole`` if nothing was left to try."""
+    """The smallest failure found after ``runs`` runs. ``whole`` is true if shrinking ran to completion."""
 
     summary: RunSummary
     runs: int
@@ -40,14 +40,16 @@ class Shrunk:
 
 
 def alike(failed: RunSummary) -> Same:
-    """A test for runs that fail as ``failed`` did."""
+    """Return a predicate that matches runs with the same verdict and kind of first reason as ``failed``."""
     words = kind_of(failed.reasons[0]) if failed.reasons else ""
     return lambda s: s.verdict is failed.verdict and bool(s.reasons) and kind_of(s.reasons[0]) == words
 
 
 def shrink(failed: RunSummary, same: Same | None = None, runs: int = RUNS, halt: Halt = never) -> Shrunk:
-    """The smallest case that fails as ``failed`` does, as far as ``runs`` runs in the simulator find one before
-    ``halt`` says to stop."""
+    """Search the simulator for the smallest case that fails like ``failed``.
+
+    Stop after ``runs`` runs or when ``halt`` returns true.
+    """
     work = _Work(failed, same or alike(failed), runs, halt)
     try:
         work.faults()
@@ -62,11 +64,11 @@ def shrink(failed: RunSummary, same: Same | None = None, runs: int = RUNS, halt:
 
 
 class _Spent(Exception):
-    """The allowed runs, or the time, are used up."""
+    """Raised when the run limit is reached or a stop is requested."""
 
 
 class _Work:
-    """The state of one shrinking; ``best`` is the smallest case that still fails."""
+    """The state of one shrink operation. ``best`` is the summary of the smallest case that still fails."""
 
     def __init__(self, failed: RunSummary, same: Same, most: int, halt: Halt) -> None:
         self.best = failed
@@ -87,7 +89,7 @@ class _Work:
         self.runs += 1
         try:
             summary, edits = single_run.traced(case)
-        except BadInput:  # the procedure can't be planned on so small a cluster
+        except BadInput:  # The procedure cannot be planned on such a small cluster.
             return False
         if not self._same(summary):
             return False
@@ -95,7 +97,7 @@ class _Work:
         return True
 
     def faults(self) -> None:
-        """Try no fault, then one, then two...: the fewest that fail, with the usual schedule first."""
+        """Find the smallest subset of the faults that still fails, trying the default schedule first for each."""
         hits = self._case.hits
         for count in range(len(hits)):
             for some in combinations(hits, count):
@@ -104,7 +106,7 @@ class _Work:
                     return
 
     def earlier(self) -> None:
-        """Move a fault that comes during a step to before that step, where it does not depend on the exact instant."""
+        """Try to move each fault to an earlier injection point, in case the failure does not need exact timing."""
         for number, hit in enumerate(self._case.hits):
             if hit.position is Position.BEFORE and hit.step > 1:
                 moved = replace(hit, step=hit.step - 1)
@@ -118,7 +120,7 @@ class _Work:
             self._fails(replace(self._case, hits=(*hits[:number], moved, *hits[number + 1 :])))
 
     def core(self) -> None:
-        """Try faults that end by themselves, with everything healed at the end, in place of a core."""
+        """Try the case without partial healing, so that faults expire normally and all nodes are healed."""
         if self._case.core:
             self._fails(replace(self._case, core=False))
 
@@ -127,11 +129,13 @@ class _Work:
         return self._case.source != Source()
 
     def schedule(self) -> None:
-        """Try the usual schedule, then as few other choices as possible: whole kinds of choices are dropped first, then
-        halves."""
+        """Minimize the deviations from the default schedule.
+
+        Try the default schedule first. Otherwise drop whole kinds of choices, then bisect the remaining ones.
+        """
         if not self._drawn or self._fails(self._case.under(Source())):
             return
-        self._fails(self._case)  # run once, to record the choices
+        self._fails(self._case)  # Run once to record the choices.
         if not self._fails(self._case.under(Source(edits=self._edits))):
             return
         for kind in dict.fromkeys(kind_of_choice(edit) for edit in self._case.edits):
@@ -151,7 +155,7 @@ class _Work:
             self._fails(self._case.under(Source(edits=rest)))
 
     def nodes(self) -> None:
-        """Leave out spare nodes, then members. A lab like somebody's cluster stays as it is."""
+        """Remove spare nodes, then members. A lab that is modeled on a user's cluster is left unchanged."""
         if self._case.spec.nodes:
             return
         needed = {self._case.wanted.node, self._case.wanted.spare, *single_run.affected_nodes(self._case)}
@@ -166,13 +170,15 @@ class _Work:
 
 
 def kind_of_choice(edit: Edit) -> str:
-    """What is chosen, without the node that it is chosen for."""
+    """Return the name of a choice without the node that it applies to."""
     return edit.name.partition(": ")[0]
 
 
 def minimal(items: Sequence[T], fails: Callable[[Sequence[T]], bool]) -> list[T]:
-    """A part of ``items`` that still ``fails`` and of which nothing more can be left out, one at a time (ddmin: Zeller
-    and Hildebrandt, IEEE TSE 28(2), 2002). ``items`` are known to fail."""
+    """Return a subset of ``items`` that still ``fails`` and from which no single item can be removed.
+
+    ``items`` must be known to fail. The algorithm is ddmin (Zeller and Hildebrandt, IEEE TSE 28(2), 2002).
+    """
     kept, parts = list(items), 2
     while len(kept) >= 2:
         size = -(-len(kept) // parts)

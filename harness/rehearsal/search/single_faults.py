@@ -1,7 +1,7 @@
-"""Lists every single fault of a procedure: each fault, at each place of each step, on each node that has a part in it.
+"""Enumerate the single faults of a procedure: each fault type, at each injection point, on each involved node.
 
-The places come from a run without faults: a step that finds nothing to do has no DURING. AFTER a step is the same
-instant as BEFORE the next one, so it is tried after the last step only.
+The injection points come from a fault-free run, so a skipped step has no DURING point. AFTER one step is the same
+instant as BEFORE the next, so AFTER is used only for the last step.
 """
 
 from __future__ import annotations
@@ -23,8 +23,7 @@ from harness.runner import Pace, Progress, Runner
 
 @dataclass(frozen=True, slots=True)
 class Place:
-    """One place of a plan: the step, its title, the position, and the nodes that have a part in things there, each with
-    its roles."""
+    """An injection point in a plan. ``nodes`` lists the nodes involved at that point, each with its roles."""
 
     step: int
     title: str
@@ -33,7 +32,7 @@ class Place:
 
 
 def roles(view: ClusterView, plan: Plan) -> tuple[tuple[str, tuple[str, ...]], ...]:
-    """(node, what it is) of every node that leads, follows, leaves, comes in, or is first in NODE_IPS."""
+    """Return (node, roles) for every node that is a leader, a follower, leaving, joining or first in NODE_IPS."""
     found: dict[str, list[str]] = {}
     for database in DATABASES:
         for node, status in view.statuses(database):
@@ -49,9 +48,9 @@ def roles(view: ClusterView, plan: Plan) -> tuple[tuple[str, tuple[str, ...]], .
 
 
 def survey(case: Case) -> list[Place]:
-    """The places of a run of ``case`` without faults in the simulator, up to where it fails if it does.
+    """Simulate ``case`` without faults and return its injection points, up to the first failure if there is one.
 
-    Raises :class:`BadInput` and :class:`Refused` where there is no run.
+    Raises :class:`BadInput` or :class:`Refused` if the run cannot start.
     """
     with closing(opened(case)) as lab:
         plan = make(case.wanted, lab.view(), lab.files)
@@ -69,10 +68,10 @@ def survey(case: Case) -> list[Place]:
             if progress.kind == "done" and progress.number == progress.total:
                 found.append(Place(progress.number, title, Position.AFTER, here))
 
-        lab.client().start(sparing=True)  # as in a rehearsal, so that events come at the same times
+        lab.client().start(sparing=True)  # Run a client as a rehearsal does, so that event timing is the same.
         try:
             Runner(lab, plan, watch=watch, pace=Pace(case.pace)).run()
-        except Interrupted:  # raised by an observer: nothing goes on from here
+        except Interrupted:  # The user interrupted the survey, so it must not continue.
             raise KeyboardInterrupt from None
         except (StepFailed, Inconclusive):
             pass
@@ -80,18 +79,18 @@ def survey(case: Case) -> list[Place]:
 
 
 def spread(cases: Sequence[Case]) -> list[Case]:
-    """The same cases in a random but fixed order, so that the first ones are a fair sample."""
+    """Return the cases in a fixed pseudorandom order, so that any prefix is an unbiased sample."""
     return sorted(cases, key=_drawn)
 
 
 def _drawn(case: Case) -> bytes:
-    """The place of ``case`` in an order by chance, which has been the same since the first release."""
+    """Return the pseudorandom sort key of ``case``, which has been stable since the first release."""
     text = repr((case.seed, case.hits)).replace("PlannedFault(", "Hit(")
     return hashlib.sha256(text.encode()).digest()
 
 
 def single_faults(case: Case, places: Sequence[Place], wanted: Sequence[NamedFault]) -> list[Case]:
-    """``case`` with one fault: each of ``wanted`` at each place, on each node that has a part in things there."""
+    """Return a variant of ``case`` for each fault in ``wanted``, each injection point and each involved node."""
     found = []
     for place in places:
         for trouble in wanted:
