@@ -37,10 +37,11 @@ def connect(
     backups: Path | None = None,
     may_create_pods: bool = False,
 ) -> KubernetesExecutor:
-    """The cluster of a kubeconfig's ``context`` whose identity is ``allowed`` (the UID of its namespace kube-system).
+    """Connect to the cluster of a kubeconfig ``context``, and verify that its kube-system UID equals ``allowed``.
 
-    ``backups`` is where copies of databases go; ``may_create_pods`` lets it look into nodes by short-lived pods. Raises
-    :class:`BadInput` if the cluster is not named twice, Refused if it is none that can be worked on.
+    ``backups`` is the directory for database backups. ``may_create_pods`` allows temporary pods for inspecting a node's
+    files. Raises :class:`BadInput` if the context or UID is missing or wrong, and Refused if the cluster is
+    unsupported.
     """
     executors.require("kube")
     from harness.executors.kube import discovery, executor

@@ -1,4 +1,4 @@
-"""Finding Kube-OVN in a cluster: its namespace and its Deployment, neither of them assumed."""
+"""Verify a cluster's identity, and discover the namespace and Deployment of its Kube-OVN installation."""
 
 from __future__ import annotations
 
@@ -14,13 +14,14 @@ __all__ = ["CENTRAL", "NAMESPACES", "ONLY", "Installation", "describe", "find", 
 
 _NAMED = f"metadata.name={CENTRAL}"
 NAMESPACES = ("kube-system", "cozy-kubeovn", "kube-ovn")
-"""Where to look when the role may not list Deployments of all namespaces."""
+"""The namespaces to search if the role cannot list Deployments across all namespaces."""
 
 
 def identify(api: Api, allowed: str | None) -> str:
-    """The cluster's identity (the UID of the namespace kube-system), which has to be the one that is ``allowed``.
+    """Return the cluster's identity, which is the UID of the kube-system namespace.
 
-    Raises :class:`BadInput` if it is not, or none was named: a kubeconfig's context may lead anywhere.
+    Raises :class:`BadInput` if ``allowed`` is missing or differs from the UID. The context name alone is not enough,
+    because a context can point to any cluster.
     """
     found = str(api.read("core", "read_namespace", "kube-system")["metadata"]["uid"])
     where = f"context {api.connection.context} leads to {api.connection.server}"
@@ -38,14 +39,14 @@ def identify(api: Api, allowed: str | None) -> str:
 
 
 def find(api: Api, uid: str, namespace: str | None) -> Installation:
-    """Look for ovn-central; in ``namespace`` only, if that is given.
+    """Find the ovn-central installation, searching only ``namespace`` if it is given.
 
-    Raises :class:`Refused` if there is none, several, or one of a mode that can't be worked on.
+    Raises :class:`Refused` if there is no installation, more than one, or one in an unsupported mode.
     """
     method = "list_stateful_set_for_all_namespaces" if namespace is None else "list_namespaced_stateful_set"
-    with suppress(Failure):  # without the permission, the Deployment will be missing
+    with suppress(Failure):  # Without this permission, a hosted control plane is reported as a missing Deployment.
         if items := api.request("apps", method, *filter(None, [namespace]), field_selector=_NAMED)["items"]:
-            raise hosted(items[0]["metadata"]["namespace"])  # a hosted control plane has a StatefulSet
+            raise hosted(items[0]["metadata"]["namespace"])  # A hosted control plane uses a StatefulSet.
     found = _deployments(api, namespace)
     if not found:
         where = f"namespace {namespace}" if namespace else "any namespace that may be looked at"
@@ -71,6 +72,6 @@ def _deployments(api: Api, namespace: str | None) -> list[Object]:
             found += _deployments(api, name)
         except Refused as error:
             refused.append(error)
-    if len(refused) == len(NAMESPACES):  # nothing could be read, so it is not known whether Kube-OVN is there
+    if len(refused) == len(NAMESPACES):  # No namespace was readable, so Kube-OVN may still be installed.
         raise refused[0]
     return found

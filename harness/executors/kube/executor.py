@@ -1,7 +1,7 @@
-"""The backend ``kube``: any cluster that a kubeconfig names, production included.
+"""The ``kube`` executor, which works on any cluster in a kubeconfig, including production.
 
-Nothing is assumed of it: ``connect`` is told the cluster twice, finds Kube-OVN in it, and refuses what the
-procedures are not made for. The parts are in :mod:`harness.executors.kube`.
+``connect`` identifies the cluster by both context and UID, discovers Kube-OVN, and refuses installations that the
+procedures do not support. See :mod:`harness.executors.kube` for an overview of the modules.
 """
 
 from __future__ import annotations
@@ -31,20 +31,21 @@ from harness.executors.kube.node_directory import Directories
 from harness.executors.kube.pod_exec import Place
 
 POLL = 2.0
-"""Seconds between two looks of a wait."""
+"""The poll interval while waiting for a condition, in seconds."""
 
 GLANCE = 2.0
-"""Seconds that a look waits longer than for the others for a server that did not answer the last time: its machine may
-drop all packets."""
+"""The base timeout for a server that was unresponsive in the previous poll, in seconds. Twice the response time of the
+other servers is added. The timeout is short because the server's node may be dropping all packets.
+"""
 
 
 def open_api(kubeconfig: Path | None, context: str | None, allowed: str | None) -> tuple[Api, str]:
-    """The cluster that is named twice: a connection, and its identity.
+    """Connect to the cluster of ``context``, verify its UID, and return the API client and the UID.
 
-    Raises :class:`BadInput` if the context is not there or leads to another cluster than ``allowed``, Refused or
-    OvnswapError if it can't be asked.
+    Raises :class:`BadInput` if the context is not found or the UID differs from ``allowed``. Raises Refused or
+    OvnswapError if the cluster cannot be queried.
     """
-    api = Api(_connect(kubeconfig, context), patience=0.0)  # an error of the first request is reported at once
+    api = Api(_connect(kubeconfig, context), patience=0.0)  # Do not retry the first request.
     return api, discovery.identify(api, allowed)
 
 
@@ -52,18 +53,18 @@ AGENT = "openvswitch"
 """The container of ovs-ovn in which ovn-controller runs (charts/kube-ovn/templates/ovsovn-ds.yaml)."""
 
 AGENT_IS_ASKED = 3
-"""How often an ovn-controller is told something before that counts as failed."""
+"""The maximum number of attempts to send a command to an ovn-controller."""
 
 
 class KubernetesExecutor(ClusterExecutor):
-    """A real cluster. Its clock starts when the executor is made; seconds are seconds."""
+    """An executor for a real cluster. Its clock counts real seconds since the executor was created."""
 
     name = "kube"
 
     def __init__(
         self, api: Api, found: Installation, *, backups: Path | None = None, may_create_pods: bool = False
     ) -> None:
-        """Raises Refused or OvnswapError if the cluster can't be asked."""
+        """Read the cluster's versions. Raises Refused or OvnswapError if the cluster cannot be queried."""
         self.api = api
         self.installation = found
         self.objects = Objects(api)
@@ -80,7 +81,7 @@ class KubernetesExecutor(ClusterExecutor):
         self._said: dict[tuple[str, Database], Report] = {}
         self._big: big_cluster.BigCluster | None = None
         self._named: set[str] = set()
-        """The nodes that each look at a big cluster asks for."""
+        """The nodes that every poll of a large cluster reads individually."""
         self.directories = Directories(api, found, self._about_to_change, may_create=may_create_pods)
         code = api.read("version", "get_code")
         major, minor = (int("".join(filter(str.isdigit, str(code[part]))) or 0) for part in ("major", "minor"))
@@ -89,16 +90,16 @@ class KubernetesExecutor(ClusterExecutor):
         self.versions = Versions((major, minor), found.release, ovs)
         api.patience = max(api.patience, 60.0)
 
-    # -- one operator at a time -----------------------------------------------------------------------------------
+    # -- permissions and locking ---------------------------------------------------------------------------------------
 
     def require(self, *roles: str) -> None:
-        """Raises :class:`harness.errors.Refused`, naming every permission that is missing for these roles."""
+        """Check the permissions for ``roles``. Raises :class:`harness.errors.Refused` with all that are missing."""
         permissions.require(self.api, self.installation.namespace, roles)
 
     def acquire(self, run_id: str) -> lease.Holder | None:
-        """Take the cluster's lock, without which nothing is changed; returns the dead run that had left it behind.
+        """Acquire the cluster lock, which every change requires. Return the previous holder if its lock was stale.
 
-        Raises :class:`harness.errors.Locked` if somebody else works here.
+        Raises :class:`harness.errors.Locked` if another run holds the lock.
         """
         lock = lease.Lock(self.api, self.installation.namespace, run_id)
         before = lock.acquire()
@@ -107,7 +108,7 @@ class KubernetesExecutor(ClusterExecutor):
 
     @contextmanager
     def dry_run(self) -> Iterator[None]:
-        """Changes of objects are only tried out meanwhile: the API server says whether it would take them."""
+        """Send all object changes in this block as server-side dry runs."""
         self._changes.dry_run = True
         try:
             yield
@@ -145,13 +146,16 @@ class KubernetesExecutor(ClusterExecutor):
     # -- observe --------------------------------------------------------------------------------------------------
 
     def identity(self) -> str:
-        """By a SelfSubjectReview, which Kubernetes has since 1.28, and which everybody may make who is logged in."""
+        """Return the authenticated user name, or "" if the cluster does not support SelfSubjectReview.
+
+        That API is available to every authenticated user since Kubernetes 1.28.
+        """
         review = {"apiVersion": "authentication.k8s.io/v1", "kind": "SelfSubjectReview"}
         found = self.api.find("identity", "create_self_subject_review", review)
         return str(found["status"]["userInfo"]["username"]) if found is not None else ""
 
     def view(self) -> ClusterView:
-        view = super().view()  # its answers came one after the other
+        view = super().view()  # The servers respond at different times, so their reports must be reconciled.
         view = replace(view, reports=of_one_look(view.reports, view.nodes))
         led = [{node for node, one in view.statuses(db) if one.has_leader and view.leader(db)} for db in DATABASES]
         self._led = frozenset(set.intersection(*led))
@@ -172,8 +176,11 @@ class KubernetesExecutor(ClusterExecutor):
         return found
 
     def ask(self, pods: Mapping[str, Object]) -> tuple[Report, ...]:
-        """All servers are asked at once. One that was silent the last time is waited for hardly longer than the others.
-        While a rollout takes pods away, the former answer of a server that is late stands."""
+        """Query all servers concurrently.
+
+        A server that was unresponsive in the previous poll gets a short timeout. During a rollout, a server that does
+        not respond in time is represented by its previous report.
+        """
         began, silent = self.now(), self._silent
         longest = ROLLING if self._rolling else ovsdb_commands.STATUS_WITHIN
         brief = min(longest, GLANCE + 2 * self._answered_in)
@@ -227,11 +234,14 @@ class KubernetesExecutor(ClusterExecutor):
         )
 
     def rows(self, _database: Database, _node: str) -> frozenset[str] | None:
-        """None: no client writes marker rows into a cluster of a user."""
+        """Return None, because no test client writes marker rows to a user's cluster."""
         return None
 
     def _place(self, node: str) -> Place | None:
-        """The running ovn-central container on ``node``, looked up anew, as pods of the last look may be gone."""
+        """Return the running ovn-central container on ``node``, or None.
+
+        This queries the API server again, because pods from the last poll may have been deleted.
+        """
         self._node(node)
         pod = self._central(self._pods(fields=f"spec.nodeName={node}")).get(node)
         return self._container(pod) if pod is not None else None
@@ -247,7 +257,7 @@ class KubernetesExecutor(ClusterExecutor):
         return Place(self.installation.namespace, pod["metadata"]["name"], self.installation.container)
 
     def _pods(self, labels: str = "", fields: str = "") -> Sequence[Object]:
-        """The pods of Kube-OVN's namespace that these selectors choose."""
+        """Return the pods in Kube-OVN's namespace that match the selectors."""
         return self.objects.list("Pod", self.installation.namespace, labels, fields)
 
     def _node(self, node: str) -> Node:
@@ -288,8 +298,10 @@ class KubernetesExecutor(ClusterExecutor):
         return self._in(via, lambda at: ovsdb_commands.restore(self.api, at, database, path), changes=True)
 
     def reset_agents(self) -> Reply:
-        """Raises :class:`StepFailed` with the pods that can't be told. Nodes that are not Ready are left out: an
-        ovn-controller that starts anew knows no old log."""
+        """Reset the sb cluster state in each ovn-controller. Raises :class:`StepFailed` with the pods that failed.
+
+        Nodes that are not Ready are skipped, because a restarted ovn-controller does not remember the old log index.
+        """
         self._about_to_change()
         ready = {one["metadata"]["name"] for one in self.objects.list("Node", "") if kube_objects.node(one, ()).ready}
         pods = [pod for pod in self._pods(AGENTS) if pod["spec"].get("nodeName") in ready]
@@ -309,7 +321,8 @@ class KubernetesExecutor(ClusterExecutor):
     def remove_chassis(self, node: str) -> Reply:
         where, container = self.installation.namespace, self.installation.container
         pods = (kube_objects.pod(item, container, self.began) for item in self._pods(f"app={CENTRAL}"))
-        pod = next((pod.name for pod in pods if pod.ready and not pod.terminating), None)  # a dead node's is neither
+        # Exclude the pods of failed nodes, which are not Ready or are terminating.
+        pod = next((pod.name for pod in pods if pod.ready and not pod.terminating), None)
         if pod is None:
             return Reply(1, "no pod of ovn-central is Ready")
         self._about_to_change()
@@ -320,10 +333,10 @@ class KubernetesExecutor(ClusterExecutor):
             return Reply(255, f"node {node} is not Ready: its files can't be reached")
         return self.directories.set_aside(node, names)
 
-    # -- the end --------------------------------------------------------------------------------------------------
+    # -- cleanup -------------------------------------------------------------------------------------------------------
 
     def close(self) -> None:
-        """Release the lock. Nothing else is left behind."""
+        """Release the lock, which is the only resource that needs cleanup."""
         lock, self.lock = self.lock, None
         if lock is not None:
             lock.release()

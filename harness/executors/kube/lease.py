@@ -1,11 +1,11 @@
-"""The lock for operators: a Lease beside ovn-central that says who works on the cluster, and expires by itself.
+"""The cluster lock: a Lease in ovn-central's namespace that identifies the active run and expires automatically.
 
-Each run counts by its own clock, as client-go's leader election does: API servers and machines may be minutes apart. A
-run that could not renew its Lease in time makes no further change, and another one takes only a Lease that it has seen
-unchanged for as long as a Lease lasts.
+As in client-go's leader election, each run measures time with its own clock, because clocks can differ by minutes
+between machines. A run that fails to renew its Lease in time makes no further changes. Another run takes over only
+after it has observed no renewal for a full lease duration, or if the holder was a local process that has exited.
 
-It also remembers the last runs (:mod:`harness.cluster.run_record`), so that one that was cut off can be taken up on
-another machine, and takes a request to stop, which the holder finds when it renews the Lease.
+The Lease also stores the recent runs (:mod:`harness.cluster.run_record`), so that an interrupted run can be resumed
+from another machine. It can carry a stop request, which the holder reads at its next renewal.
 """
 
 from __future__ import annotations
@@ -29,10 +29,10 @@ from harness.executors.kube.api import FIELD_MANAGER, PAUSE, Api, Failure
 
 NAME = run_record.LEASE
 TTL = 60
-"""Seconds for which a Lease is valid after its last renewal."""
+"""The time for which the Lease stays valid after a renewal, in seconds."""
 
 RENEW = 15.0
-"""Seconds between two renewals."""
+"""The renewal interval, in seconds."""
 
 _PREFIX = "ovnswap/"
 _RUNS = run_record.ANNOTATION
@@ -41,8 +41,13 @@ _STOP = _PREFIX + "stop"
 
 @dataclass(frozen=True, slots=True)
 class Holder:
-    """The holder of the Lease. ``age``: seconds since the last renewal, if all clocks agree; ``ttl``: for how long that
-    counts; ``pids``: where ``pid`` is valid, as :func:`_pids` says it."""
+    """The holder of the Lease.
+
+    Attributes:
+        age: Seconds since the last renewal, assuming that the clocks agree.
+        ttl: The lease duration, in seconds.
+        pids: The PID namespace in which ``pid`` is valid, as returned by :func:`_pids`.
+    """
 
     run_id: str
     who: str
@@ -60,29 +65,32 @@ class Holder:
 
     @property
     def at_work(self) -> bool:
-        """Whether that run goes on, as far as can be known: one of this machine is asked for its process."""
+        """Whether the run appears to be active: its Lease is valid and, if it is local, its process still exists."""
         return self.live and not _dead(self)
 
     def words(self) -> str:
-        """For people: the user, the host, the run, its step, and whether the lock still counts."""
+        """Return a human-readable description of the user, host, run, current step and expiry state."""
         state = f"renewed {max(0.0, self.age):.0f} s ago" if self.live else f"expired: not renewed for {self.age:.0f} s"
         at = f", at step {self.step}" if self.step else ""
         return f"{self.who} on {self.host} (process {self.pid}), run {self.run_id}, since {self.since}{at}; {state}"
 
 
 def read(api: Api, namespace: str) -> Holder | None:
-    """The holder of the Lease in ``namespace``, or its last one; None if there was none."""
+    """Return the holder of the Lease in ``namespace``, even if it has expired, or None if there is no holder."""
     return look(api, namespace)[0]
 
 
 def look(api: Api, namespace: str) -> tuple[Holder | None, tuple[RunRecord, ...]]:
-    """:func:`read`, and the last runs that this cluster has seen, the latest last."""
+    """Return the holder, as :func:`read` does, and the cluster's recent runs from oldest to newest."""
     item = api.find("leases", "read_namespaced_lease", NAME, namespace)
     return _holder(item, api), _runs(item)
 
 
 def ask_to_stop(api: Api, namespace: str, run_id: str, who: str) -> None:
-    """Leave word for run ``run_id`` to stop at its next safe point. Raises :class:`BadInput` if it holds no lock."""
+    """Request that run ``run_id`` stop at its next safe point.
+
+    Raises :class:`BadInput` if that run does not hold the lock.
+    """
     for _ in range(5):
         item, _holds = _held_by(api, namespace, run_id)
         try:
@@ -94,9 +102,9 @@ def ask_to_stop(api: Api, namespace: str, run_id: str, who: str) -> None:
 
 
 def release(api: Api, namespace: str, run_id: str) -> Holder:
-    """Take the Lease away from run ``run_id``, on whichever machine it runs.
+    """Force the release of the Lease held by run ``run_id``, which may be on another machine.
 
-    Raises :class:`BadInput` if that run does not hold it.
+    Raises :class:`BadInput` if that run does not hold the Lease.
     """
     item, holder = _held_by(api, namespace, run_id)
     try:
@@ -117,20 +125,20 @@ def _held_by(api: Api, namespace: str, run_id: str) -> tuple[Object, Holder]:
 
 
 class NotRenewed(StepFailed):
-    """The API server does not take the renewal, so that the Lease may have expired."""
+    """The Lease could not be renewed, so it may have expired."""
 
 
 class Lock:
-    """The Lease, held from :meth:`acquire` to :meth:`release` and renewed by a thread of its own."""
+    """A lock on the Lease. A background thread renews it between :meth:`acquire` and :meth:`release`."""
 
     def __init__(self, api: Api, namespace: str, run_id: str) -> None:
         self._api = api
         self._namespace = namespace
         self.run_id = run_id
         self.runs: tuple[RunRecord, ...] = ()
-        """The last runs of this cluster, as they are written with the Lease."""
+        """The cluster's recent runs, which are stored with every write of the Lease."""
         self.asked_to_stop = ""
-        """The user who wants this run to stop at the next safe point."""
+        """The user who requested a stop at the next safe point, or "" if there is no request."""
         self._step = ""
         self._since = ""
         self._taken_by: str | None = None
@@ -141,7 +149,7 @@ class Lock:
 
     @property
     def step(self) -> str:
-        """What the run does now. It is written at once, by the thread that renews the Lease."""
+        """The run's current step. Setting it wakes the renewal thread, which writes it to the Lease immediately."""
         return self._step
 
     @step.setter
@@ -150,28 +158,30 @@ class Lock:
         self._wake.set()
 
     def note(self, record: RunRecord) -> None:
-        """Put down how this run stands, now. Should that fail, it is written with the next renewal."""
+        """Write this run's record to the Lease now. If the write fails, the next renewal includes the record."""
         self.remember(run_record.put(self.runs, record))
 
     def remember(self, runs: tuple[RunRecord, ...]) -> None:
-        """These are the last runs of this cluster."""
+        """Replace the list of recent runs, and write it to the Lease."""
         self.runs = runs
         self._renew()
 
     def acquire(self) -> Holder | None:
-        """Take the Lease; returns the dead run that had left it behind, if there was one.
+        """Acquire the Lease. Return the previous holder if its Lease was stale, or None.
 
-        Raises :class:`Locked`, which names the holder, if it is held.
+        Raises :class:`Locked`, which names the holder, if another run holds the Lease.
         """
         self._since = _micro(self._api.server_now())
         before, sent = None, False
         for left in reversed(range(5)):
             item = self._api.find("leases", "read_namespaced_lease", NAME, self._namespace)
             holder = _holder(item, self._api)
-            ours = sent and holder is not None and holder.run_id == self.run_id  # only the answer was lost
+            # An earlier attempt succeeded, but its response was lost.
+            ours = sent and holder is not None and holder.run_id == self.run_id
             before = before if ours else holder
             if before and not ours and (before.at_work or (not _dead(before) and self._is_renewed(before))):
-                before = before if before.live else replace(before, age=0.0)  # its clock is another one
+                # The Lease only appears expired because of clock skew.
+                before = before if before.live else replace(before, age=0.0)
                 raise Locked(
                     f"somebody else works on this cluster: {before.words()}",
                     why="two runs at once lose the majority",
@@ -191,7 +201,7 @@ class Lock:
         raise Locked("several runs want the lock at once", todo="try again")
 
     def _is_renewed(self, before: Holder) -> bool:
-        """Whether a run that seems dead renews its Lease all the same. That takes as long as a Lease lasts."""
+        """Return whether an apparently expired Lease is still being renewed. This waits up to one lease duration."""
         self._api.tell(f"lock: looking for {before.ttl} s whether another run still holds it: {before.words()}")
         ends, version = _elapsed() + before.ttl, ""
         while _elapsed() < ends:
@@ -203,8 +213,8 @@ class Lock:
         return False
 
     def _write(self, item: Object | None, *, taken_over: bool = False) -> None:
-        """Create the Lease, or replace the version ``item``. Raises :class:`Failure`: 409 if somebody was faster."""
-        began = _elapsed()  # the machine may sleep before it reads the answer
+        """Create the Lease, or replace the version ``item``. Raises :class:`Failure`, with status 409 on a conflict."""
+        began = _elapsed()  # Read the clock first, because the machine may be suspended before the response arrives.
         facts = {"run-id": self.run_id, "host": socket.gethostname(), "pid": str(os.getpid()), "who": user()}
         notes = {_PREFIX + key: value for key, value in (facts | {"pids": _pids(), "step": self.step}).items()}
         if self.runs:
@@ -243,18 +253,21 @@ class Lock:
                     self._taken_by = "nobody: it was deleted"
 
     def check(self) -> None:
-        """Raises :class:`StepFailed` if this run has lost the Lease, :class:`NotRenewed` if it may have expired."""
+        """Verify that this run still holds the Lease.
+
+        Raises :class:`StepFailed` if the Lease was lost, and :class:`NotRenewed` if it may have expired.
+        """
         todo = "ovnswap lock show; then run the same command again: it goes on from what is really there"
         if self._taken_by is not None:
             raise StepFailed(f"this run has lost its lock; it is held by {self._taken_by}", todo=todo)
         if _elapsed() - self._renewed > TTL - RENEW / 2:
-            self._renew()  # renew at once, if that works
+            self._renew()  # The Lease is about to expire, so try to renew it now.
             if self._taken_by is None and _elapsed() - self._renewed > TTL - RENEW / 2:
                 raise NotRenewed("the lock can't be renewed", why="another run may take it over", todo=todo)
             self.check()
 
     def release(self) -> None:
-        """Give the Lease back, if this run still has it. Never raises, as it expires by itself."""
+        """Release the Lease if this run still holds it. API failures are ignored, because the Lease expires anyway."""
         self._stop.set()
         self._wake.set()
         with self._busy, suppress(Failure):
@@ -264,7 +277,10 @@ class Lock:
 
 
 def _put(api: Api, namespace: str, item: Object | None, notes: Mapping[str, str], spec: Object) -> None:
-    """Write the Lease, unless it has changed since ``item`` was read; None: there was none. Raises :class:`Failure`."""
+    """Replace the Lease if it is unchanged since ``item`` was read, or create it if ``item`` is None.
+
+    Raises :class:`Failure`.
+    """
     meta = {"name": NAME, "namespace": namespace, "annotations": notes}
     body = {"apiVersion": "coordination.k8s.io/v1", "kind": "Lease", "metadata": meta, "spec": spec}
     if item is None:
@@ -275,8 +291,10 @@ def _put(api: Api, namespace: str, item: Object | None, notes: Mapping[str, str]
 
 
 def _free(api: Api, namespace: str, item: Object) -> None:
-    """Leave the Lease without a holder. It is not deleted: that would need one permission more, and lose the count and
-    what is known of earlier runs."""
+    """Clear the holder of the Lease.
+
+    Deleting the Lease would require another permission, and would lose the transition count and the run history.
+    """
     runs = _notes(item).get("runs")
     _put(api, namespace, item, {_RUNS: runs} if runs else {}, {"leaseTransitions": _transitions(item)})
 
@@ -305,7 +323,7 @@ def _holder(item: Object | None, api: Api) -> Holder | None:
 
 
 def _notes(item: Object) -> dict[str, str]:
-    """The annotations, ours without their prefix."""
+    """Return the Lease's annotations, with the ``ovnswap/`` prefix removed from the keys."""
     return {k.removeprefix(_PREFIX): v for k, v in (item["metadata"].get("annotations") or {}).items()}
 
 
@@ -314,31 +332,36 @@ def _runs(item: Object | None) -> tuple[RunRecord, ...]:
 
 
 def _elapsed() -> float:
-    """Seconds, of a clock that goes on while the machine sleeps: an opened laptop may have lost the lock."""
+    """Return a monotonic time in seconds that includes system suspend, during which a laptop can lose the lock."""
     clock = getattr(time, "CLOCK_BOOTTIME", getattr(time, "CLOCK_MONOTONIC", None))
     return time.monotonic() if clock is None else time.clock_gettime(clock)
 
 
 def _pids() -> str:
-    """Names the processes that this one can see: containers on the host's network have the host's name, and process
-    ids of their own (pid_namespaces(7)). "" without Linux's /proc."""
+    """Return an identifier for this process's PID namespace, or "" if Linux's /proc is unavailable.
+
+    The host name is not enough, because containers on the host network share it but have their own process IDs. See
+    pid_namespaces(7).
+    """
     with suppress(OSError):
         return f"{Path('/proc/sys/kernel/random/boot_id').read_text().strip()} {os.readlink('/proc/self/ns/pid')}"
     return ""
 
 
 def _dead(holder: Holder) -> bool:
-    """Whether the holder was a process of this machine that has ended, so that its Lease can be taken at once."""
+    """Return whether the holder was a local process that has exited, so that its Lease can be taken immediately."""
     if holder.host != socket.gethostname() or holder.pids not in ("", _pids()) or holder.pid <= 0:
         return False
     try:
         os.kill(holder.pid, 0)
     except OSError as error:
-        return isinstance(error, ProcessLookupError)  # otherwise it is a process of another user
+        return isinstance(error, ProcessLookupError)  # Any other error means that the process belongs to another user.
     return False
 
 
 def _micro(moment_: datetime) -> str:
-    """A MicroTime for a Lease, never a whole second: some releases of the client drop the zeros, and the API server
-    refuses such a time."""
+    """Format a time as a Kubernetes MicroTime with a nonzero fraction.
+
+    Some client releases omit a zero fraction, and the API server rejects the resulting timestamp.
+    """
     return moment_.replace(microsecond=moment_.microsecond or 1).strftime("%Y-%m-%dT%H:%M:%S.%fZ")

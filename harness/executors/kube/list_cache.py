@@ -1,8 +1,8 @@
-"""Looks at a cluster that is too big to be listed every two seconds: 2,000 nodes and their agents are 45 MB.
+"""A cache for clusters that are too large to list every two seconds: 2,000 nodes and their pods take 45 MB.
 
-Everything is listed once. Later looks ask for the pods of the Deployments and for the nodes that matter, and take the
-other nodes and their agents (the pods of DaemonSets, such as ovs-ovn) from memory. A restart of the agents is followed
-by the status of their DaemonSet. No decision about a database depends on what is remembered.
+All objects are listed once. Later polls read only the Deployments' pods and the nodes involved in the change. The other
+nodes and the DaemonSet pods, such as ovs-ovn, come from the cache. A DaemonSet rollout is tracked through its status.
+No decision about a database depends on cached data.
 """
 
 from __future__ import annotations
@@ -18,15 +18,20 @@ from harness.executors.backend import Objects
 from harness.executors.base import Look
 
 NODES = 50
-"""The most nodes of a cluster that each look lists whole, which takes fewer requests."""
+"""The largest number of nodes for which every poll lists all objects, which takes fewer requests than using the cache.
+"""
 
 STANDS_STILL = 300.0
-"""Seconds after which a DaemonSet's status that is not complete tells nothing any more: a node may have died."""
+"""The time after which an incomplete, unchanged DaemonSet status forces a full list, in seconds. A node may have
+failed.
+"""
 
 
 class BigCluster:
-    """The nodes and agents of the look ``whole``, as they were last seen. ``origin``: when the executor's clock was
-    0."""
+    """The cached nodes and DaemonSet pods, initialized from the full list ``whole``.
+
+    ``origin`` is the Unix time at which the executor's clock was 0.
+    """
 
     def __init__(self, objects: Objects, namespace: str, origin: float, whole: Look) -> None:
         self._objects, self._namespace, self._origin = objects, namespace, origin
@@ -38,9 +43,12 @@ class BigCluster:
         self._restarting: set[str] = set()
 
     def completed(self, part: Look, named: set[str], hosts: Collection[str], now: float) -> Look | None:
-        """``part``, which has the labelled nodes and the pods of Deployments, with all the rest; None if everything has
-        to be listed again. The nodes ``named`` are asked for. Nodes that have a part in ovn-central, or one of the
-        members' ``hosts``, are added to ``named``."""
+        """Merge the cache into ``part`` and return the result, or return None if a full list is required.
+
+        ``part`` contains the labeled nodes and the Deployments' pods. The nodes in ``named`` are read again. This
+        method adds nodes to ``named`` if they are involved in ovn-central or have one of the member addresses
+        ``hosts``.
+        """
         central = next((one.env.get("NODE_IPS", "") for one in part.workloads if one.name == CENTRAL), "")
         self._addresses, labelled = split_list(central), {node.name: node for node in part.nodes}
         named.update(labelled, (pod.node for pod in part.pods if pod.app == CENTRAL and pod.node))
@@ -57,8 +65,10 @@ class BigCluster:
         return part._replace(nodes=nodes, pods=(*part.pods, *(self._agents[name] for name in sorted(self._agents))))
 
     def restarts(self, pod: str) -> bool:
-        """Hear that ``pod`` is to be deleted: each look asks for an agent's node until its successor is Ready. False
-        for an agent that its DaemonSet has replaced already."""
+        """Record that ``pod`` is about to be deleted. Return False if its DaemonSet has already replaced it.
+
+        For a DaemonSet pod, each poll reads the pods on its node until the replacement is Ready.
+        """
         if (agent := self._agents.get(pod)) is None or agent.node is None:
             return True
         self._restarting.add(agent.node)
@@ -66,18 +76,21 @@ class BigCluster:
         return pod in self._agents
 
     def _follow(self, daemon: Workload, now: float) -> bool:
-        """Take from its status what has become of its pods; False if the status and the memory do not fit."""
+        """Update the cached pods from the DaemonSet's status. Return False if a full list is required."""
         old = [pod for pod in self._agents.values() if pod.app == daemon.app and not self._is_new(pod)]
         if self._restarting or daemon == self._listed.get(daemon.app):
             return True
-        if not any(self._is_up(pod.node) for pod in old):  # old pods that nobody remembers are on new nodes
+        # Outdated pods that are not in the cache must be on new nodes.
+        if not any(self._is_up(pod.node) for pod in old):
             changed = daemon.app not in self._listed or daemon.env != self._listed[daemon.app].env
             return not changed or daemon.replicas - daemon.updated <= len(old)
         if daemon.updated == daemon.ready == daemon.replicas:
             item = self._objects.find("DaemonSet", self._namespace, daemon.name)
-            if item is not None and kube_objects.is_rolled_out(item):  # otherwise the status is of the old template
+            # Otherwise, the status describes the old template.
+            if item is not None and kube_objects.is_rolled_out(item):
                 new = (replace(pod, env=daemon.env, phase="Running", ready=True, terminating=False) for pod in old)
-                self._agents |= {pod.name: pod for pod in new}  # each stands for its successor, whose name nobody needs
+                # Each entry represents its replacement pod, whose name is not needed.
+                self._agents |= {pod.name: pod for pod in new}
         return now - self._status_changed < STANDS_STILL
 
     def _is_new(self, pod: Pod) -> bool:
@@ -93,7 +106,7 @@ class BigCluster:
             self._nodes[name] = kube_objects.node(item, self._addresses)
 
     def _is_restarting(self, node: str) -> bool:
-        """Ask for the agents on ``node``: whether it is up, and they are not all new and Ready yet."""
+        """Refresh the DaemonSet pods on ``node``. Return whether the node is up and still lacks updated, Ready pods."""
         chosen = f"app in ({','.join(sorted(self._daemons))})", f"spec.nodeName={node}"
         items = self._objects.list("Pod", self._namespace, *chosen)
         pods = [

@@ -1,7 +1,6 @@
-"""The database directory of a node: read and cleared in a pod there that has it mounted, or in a short-lived pod made
-for it.
+"""Read and clear a node's database directory, through an existing pod that mounts it or a temporary helper pod.
 
-The documentation removes files with ``rm -rf``. Here they get other names, so that a removal can be taken back.
+The Kube-OVN documentation deletes the files with ``rm -rf``. This module renames them, so that they can be restored.
 """
 
 from __future__ import annotations
@@ -25,16 +24,21 @@ from harness.executors.kube.pod_exec import ExecResult, Place, Verdict
 
 STARTS_WITHIN = 90.0
 COMMAND_TIMEOUT = 30.0
-"""For a command that renames files. It syncs the file system of these alone: a whole node may take minutes."""
+"""The timeout for listing or renaming files, in seconds. The scripts sync only the file system of the database
+directory, because syncing a whole node can take minutes.
+"""
 DATABASE_TIMEOUT = 1500.0
-"""For a command that goes through whole databases: one of 50 MB has taken 70 s on a busy machine."""
+"""The timeout for a command that processes whole databases, in seconds. A 50 MB database has taken 70 s on a busy
+machine.
+"""
 
 LIVES = 1700
-"""Seconds after which a pod of this module ends by itself, in case nobody deletes it: more than its start and the
-longest command take."""
+"""The time after which a helper pod exits if it was not deleted, in seconds. It exceeds the startup timeout plus the
+longest command timeout.
+"""
 
 RESERVED_LIFETIME = 4 * 3600
-"""The same for a pod that is kept running for a whole recovery, which converts and reads several databases."""
+"""The lifetime of a helper pod that is reserved for a whole recovery, which converts and reads several databases."""
 
 DATA_PLANE_APPS = ("ovs", "ovs-dpdk")
 """The ``app`` labels of the pods in which ovsdb-tool never runs. An OOM kill there interrupts the node's traffic, and a
@@ -44,7 +48,9 @@ LIST = """if [ -d "$1" ]; then ls -1A "$1" || exit; fi
 cd "${1%/*}/" || exit
 for file in "${1##*/}".removed-*/ovn?b_db.db; do [ ! -e "$file" ] || echo "$file"; done
 """
-"""The names of removed files have a directory, which earlier releases made beside the one that they emptied."""
+"""Lists the directory, and the database files in the ``.removed-*`` sibling directories that earlier releases created.
+The names of those files include their directory.
+"""
 SET_ASIDE = """set -e
 cd "$1"
 stamp=$2
@@ -56,10 +62,11 @@ for name in "$@"; do
 done
 sync -f . 2>/dev/null || sync
 """
-# The copy is read, gets a second name, and only then the new file takes its place. Before that a server runs on it for
-# a moment and writes a first entry: check-cluster complains of a log without one, and then Kube-OVN's start script
-# (start-db.sh, ovn_db_pre_start) would put a file in its place that asks the lost members to join. A power failure can
-# cut the last record off: servers pass it over, and ovsdb-tool does not.
+# This script converts the old file, keeps it under a second name, and only then replaces it with the new file. Before
+# that, it briefly runs a server on the new file to write a first log entry. Without an entry, check-cluster fails, and
+# Kube-OVN's start script (start-db.sh, ovn_db_pre_start) would replace the file with one that tries to join the lost
+# members. A power failure can truncate the last record. Servers skip such a record but ovsdb-tool rejects it, so the
+# script retries without it.
 FOUND = """set -e
 cd "$1"
 file=$2 header=$3 kept=$4 stamp=$5 old=$6
@@ -98,7 +105,7 @@ echo "$file$kept$stamp"
 
 
 class Directories:
-    """Looks into the database directory of nodes, and renames files there."""
+    """Access to the nodes' database directories, for listing, reading and renaming files."""
 
     def __init__(self, api: Api, installation: Installation, guard: Callable[[], None], *, may_create: bool) -> None:
         self._api = api
@@ -128,9 +135,9 @@ class Directories:
         return NodeFiles(node, names, copies, tuple(item for item in readings if isinstance(item, FileProblem)))
 
     def set_aside(self, node: str, names: tuple[str, ...]) -> Reply:
-        """Rename single files in the directory; the reply's text is their new names.
+        """Rename the given files in the directory. The reply's text lists their new names.
 
-        Raises :class:`StepFailed` if no pod starts on the node, :class:`Inconclusive` if the answer was lost.
+        Raises :class:`StepFailed` if no pod starts on the node, and :class:`Inconclusive` if the response was lost.
         """
         doing = f"setting {', '.join(names)} on {node} aside"
         why = "whether the files were renamed is not known"
@@ -141,10 +148,9 @@ class Directories:
         return Reply(0, f"{self._installation.directory}/: {renamed}" if renamed else "nothing was there")
 
     def found_cluster(self, node: str, database: Database, source: str, address: str) -> Reply:
-        """Make a new cluster of what is in the file ``source``, whose server is at the node's ``address`` of today; the
-        reply's text is the old file's second name.
+        """Bootstrap a new cluster from the data in the file ``source``, with one server at the node's ``address``.
 
-        Raises as :meth:`set_aside` does.
+        The reply's text is the name under which the old file was kept. Raises the same errors as :meth:`set_aside`.
         """
         doing = f"making a new cluster of {database.file} on {node}"
         why = "whether it is there is not known; the old file is"
@@ -158,7 +164,7 @@ class Directories:
     def _change(
         self, node: str, doing: str, why: str, script: str, *arguments: str, timeout: float = COMMAND_TIMEOUT
     ) -> ExecResult:
-        """Run a script that changes the directory. ``why`` is what nobody knows if the answer is lost."""
+        """Run a script that changes the directory. ``why`` explains what is unknown if the response is lost."""
         self._guard()
         result = self._in_new_pod(node, script, arguments, timeout)
         if result.unknown:
@@ -203,7 +209,7 @@ class Directories:
         except StepFailed as error:
             return ExecResult(Verdict.NOT_STARTED, None, b"", b"", error.seen)
 
-    # -- where it is mounted --------------------------------------------------------------------------------------
+    # -- existing pods that mount the directory ------------------------------------------------------------------------
 
     def _mounted(self, node: str, pods: list[Object]) -> tuple[Place, str] | None:
         for item in pods:
@@ -327,12 +333,12 @@ def _creation_error(node: str, namespace: str, failure: Failure) -> StepFailed:
 def pod_body(
     name: str, installation: Installation, template: Object, node: str, parent: str, lifetime: int = LIVES
 ) -> Object:
-    """A pod on ``node`` with ``parent`` of its file system at /node, which does nothing and ends by itself.
+    """Return the manifest of an idle pod on ``node`` that mounts ``parent`` at /node and exits after ``lifetime``.
 
-    It is bound to the node directly, so that labels, taints and the scheduler play no part; it uses the host's network,
-    so that it needs no pod network, and ovn-central's image, which the node has. From Kubernetes 1.35 on a kubelet may
-    ask for the secret with which the image was pulled, so the pod has the secrets of ovn-central's ``template``, or of
-    its account.
+    The pod sets ``nodeName``, so labels, taints and the scheduler do not affect it. It uses the host network, so it
+    does not depend on the pod network, and ovn-central's image, which the node already has. Since Kubernetes 1.35, the
+    kubelet may require the image's pull secret even for a cached image. The pod therefore copies the pull secrets and
+    service account from ovn-central's ``template``.
     """
     account = {key: template[key] for key in ("serviceAccountName", "imagePullSecrets") if template.get(key)}
     return {

@@ -1,6 +1,6 @@
-"""Asks the servers of an ovn-central pod by commands in its container: status, kick, backup.
+"""Run commands such as status, kick and backup against the servers in an ovn-central container.
 
-Always in the pod of the right node, never in one that is labelled as leader, as these labels can be old.
+Commands always run in the pod on a specific node. Pods are never selected by their leader labels, which can be stale.
 """
 
 from __future__ import annotations
@@ -26,25 +26,26 @@ from harness.executors.kube.pod_exec import ExecResult, Job, Place, Verdict
 from harness.util import private_files
 
 ANSWERS_WITHIN = 10
-"""Seconds that ovn-appctl waits for a server."""
+"""The timeout that ovn-appctl uses when waiting for a server, in seconds."""
 
 SLACK = 10.0
-"""Seconds in addition for the way to the container and back."""
+"""The additional time allowed for the exec round trip, in seconds."""
 
 STATUS_WITHIN = 2 * ANSWERS_WITHIN + SLACK
-"""Seconds that a look waits for a server."""
+"""The timeout for one server's status query, in seconds."""
 
 BACKUP_TIMEOUT = 600.0
 
 _ALARM = 142
-"""The exit code of ovn-appctl when its time limit is over: 128 + SIGALRM."""
+"""The exit code of ovn-appctl after a timeout: 128 + SIGALRM."""
 
-# Images of other makers may lack the first name; both are the same program.
+# Third-party images may lack ovn-appctl. ovs-appctl is the same program.
 _APPCTL = 'p=$(command -v ovn-appctl || command -v ovs-appctl) || exit 127; exec "$p" "$@"'
 
-# All questions to a server in one exec. A server with damaged storage answers the first one as if it were healthy; an
-# old OVS rejects the second with exit code 2. Any other failure leaves the storage unknown, and fails the query.
-# A server whose file was replaced keeps using the unlinked old file until it exits.
+# This script runs all queries for a server in one exec. A server with damaged storage reports a healthy cluster/status,
+# so the storage status is queried too. Old OVS releases reject that query with exit code 2. Any other failure leaves
+# the storage state unknown, and fails the script. A server whose file was replaced keeps using the unlinked old file
+# until it exits.
 _STATUS = """p=$(command -v ovn-appctl || command -v ovs-appctl) || exit 127
 "$p" -T "$1" -t "$2" cluster/status "$3" || exit
 storage=$("$p" -T "$1" -t "$2" ovsdb-server/get-db-storage-status "$3") || [ "$?" = 2 ] ||
@@ -55,9 +56,8 @@ esac
 echo "$storage"
 """
 
-# Copies lie beside the database, as harness.procedures.steps.command_lines.copied_out says. $1 is the directory for
-# them, and they take
-# $size KiB; as much has to be left. Where df is missing there is no look.
+# Copies are stored next to the database (see harness.procedures.steps.command_lines.copied_out). $1 is their directory.
+# They take $size KiB, and the same amount must remain free. The space check is skipped if df is missing.
 _ROOM = """set -e
 if [ "$(df -B 2K --output=avail /etc/ovn | tail -n 1)" -lt "$size" ] 2>/dev/null; then
   echo "no room for a copy of $size KiB in /etc/ovn" >&2
@@ -71,7 +71,7 @@ trap 'rm -rf "$1"' EXIT
 NO_MEMORY, NO_GUNZIP = 75, 76
 """Exit codes of the scripts below."""
 _OUT_OF_MEMORY = (NO_MEMORY, 134, 137, 139)
-"""The same, and the signals with which ovsdb-tool ends at a memory limit: SIGABRT, SIGKILL and SIGSEGV."""
+"""Exit codes that indicate a lack of memory: ``NO_MEMORY``, or ovsdb-tool dying from SIGABRT, SIGKILL or SIGSEGV."""
 
 # Skip a conversion that is expected to fail, because it would only put the container under memory pressure.
 MEMORY = f"""{FREE_MEMORY}
@@ -120,8 +120,8 @@ fi
 ovsdb-client --timeout=60 restore "$4" "$5" <"$1/backup"
 """
 
-# Configurations in the file, one a line: of the snapshot (prev_servers) or of a later entry, with the entry's index.
-# Entries can be long, so the lines are shortened on the node.
+# This script prints each Raft configuration in the file on its own line, from the snapshot (prev_servers) and from
+# later entries. Entries can be large, so they are filtered on the node.
 _SERVERS = (
     FREE_MEMORY
     + LIMIT_MEMORY
@@ -133,13 +133,15 @@ _SID = re.compile(r'"([0-9a-f-]{36})":(?:"([^"]*)"|(\{[^{}]*\}))')
 
 
 def appctl(database: Database, *command: str) -> list[str]:
-    """The command line that asks ``database``'s server in its container."""
+    """Return the command line that sends an appctl command to the server of ``database`` in its container."""
     return ["sh", "-c", _APPCTL, "appctl", "-T", str(ANSWERS_WITHIN), "-t", database.control, *command]
 
 
 def ask(api: Api, place: Place, database: Database, within: float = STATUS_WITHIN) -> Job:
-    """Ask for ``cluster/status`` and the state of the storage, without waiting, so that many servers can be asked at
-    once."""
+    """Start a query for ``cluster/status`` and the storage status.
+
+    This returns immediately, so that many servers can be queried concurrently.
+    """
     file = f"/etc/ovn/{database.file}"
     command = ["sh", "-c", _STATUS, "status", str(ANSWERS_WITHIN), database.control, database.schema, file]
     return Job(api, place, command, within)
@@ -158,15 +160,15 @@ def report(node: str, database: Database, result: ExecResult) -> Report:
 
 
 def reply(result: ExecResult) -> Reply:
-    """A question's answer as an operator would see it."""
+    """Convert an exec result to a reply with the output that an operator would see."""
     return Reply(0, result.text) if result.ok else Reply(result.code or 1, said(result.text))
 
 
 def tell(api: Api, place: Place, database: Database, what: str, *command: str) -> Reply:
-    """Tell a server to do something, once.
+    """Send a command to a server, without retrying.
 
-    Raises :class:`Inconclusive` if it is not known whether the server got the command: the exec timed out or broke, or
-    ovn-appctl got no answer in time.
+    Raises :class:`Inconclusive` if it is unknown whether the server received the command. That happens if the exec
+    times out or is interrupted, or if ovn-appctl times out.
     """
     result = pod_exec.run(api, place, appctl(database, *command), ANSWERS_WITHIN + SLACK)
     if result.unknown or (result.verdict is Verdict.NONZERO and result.code == _ALARM):
@@ -179,7 +181,7 @@ def tell(api: Api, place: Place, database: Database, what: str, *command: str) -
 
 
 def run(api: Api, place: Place, *command: str) -> Reply:
-    """A command that takes no longer than a question to a server."""
+    """Run a short command in the container, with the same timeout as an appctl command."""
     return reply(pod_exec.run(api, place, command, ANSWERS_WITHIN + SLACK))
 
 
@@ -219,9 +221,9 @@ def backup(api: Api, place: Place, database: Database, path: Path) -> Reply:
 
 
 def restore(api: Api, place: Place, database: Database, path: Path) -> Reply:
-    """Send the backup ``path`` to ``database``'s server, which takes it in one transaction.
+    """Restore the backup ``path`` through the server of ``database``, which applies it in one transaction.
 
-    Raises :class:`Inconclusive` if nobody knows whether it has.
+    Raises :class:`Inconclusive` if it is unknown whether the transaction was committed.
     """
     plain = path.read_bytes()
     socket = f"unix:/var/run/ovn/ovn{database}_db.sock"
@@ -239,21 +241,21 @@ def restore(api: Api, place: Place, database: Database, path: Path) -> Reply:
 
 
 def configuration(api: Api, place: Place, database: Database) -> Mapping[str, str]:
-    """The last configuration in the server's file: full sid -> address; empty if it can't be read.
+    """Return the last Raft configuration in the server's file as full server ID -> address, or {} if it is unreadable.
 
-    It is the latest one, unless its entry was truncated by a new leader (ovsdb/raft.c). It is only used to complete the
-    ids of which the leader's status shows four digits.
+    This is the current configuration unless a new leader truncated its entry (ovsdb/raft.c). It is used only to expand
+    the four-digit server IDs in the leader's status.
     """
     found = run(api, place, "sh", "-c", _SERVERS, "servers", f"/etc/ovn/{database.file}")
     return servers_of(found.text.rpartition("\n")[2]) if found.ok else {}
 
 
 def servers_of(text: str) -> dict[str, str]:
-    """Read ``"servers":{...}``: a server is its address, or an object with an address."""
+    """Parse ``"servers":{...}``, in which each value is either an address or an object that contains an address."""
     return {sid: address or json.loads(more).get("address", "") for sid, address, more in _SID.findall(text)}
 
 
 def release(api: Api, place: Place) -> str:
-    """The OVS release of the pod's ovsdb-server; "" if it does not say."""
+    """Return the OVS version of the pod's ovsdb-server, or "" if it cannot be determined."""
     match = re.search(r"\(Open vSwitch\) (\d+\.\d+\.\d+)", run(api, place, "ovsdb-server", "--version").text)
     return match[1] if match is not None else ""

@@ -1,7 +1,7 @@
-"""The permissions that the role must have, as a table, and the check that the API server grants them.
+"""The RBAC permissions that ovnswap requires, and a check that the API server grants them.
 
-``ci/rbac.yaml`` grants exactly this table. Releases of Kubernetes differ on whether running a command over a websocket
-is the verb ``get`` or ``create`` of pods/exec, so both are asked for.
+``ci/rbac.yaml`` grants exactly these permissions. Depending on the Kubernetes release, exec over a WebSocket requires
+either ``get`` or ``create`` on pods/exec, so both are required.
 """
 
 from __future__ import annotations
@@ -16,8 +16,11 @@ from harness.executors.kube.api import Api
 
 @dataclass(frozen=True, slots=True)
 class Need:
-    """One permission. ``resource`` may have a subresource behind a slash; ``name`` limits it to one object;
-    ``cluster``: it is not of Kube-OVN's namespace."""
+    """One RBAC permission.
+
+    ``resource`` can include a subresource after a slash. ``name`` restricts the permission to one object. ``cluster``
+    is true for a cluster-scoped permission, and false for one in Kube-OVN's namespace.
+    """
 
     verb: str
     resource: str
@@ -26,7 +29,7 @@ class Need:
     cluster: bool = False
 
     def words(self, namespace: str) -> str:
-        """As ``kubectl auth can-i`` takes it."""
+        """Format the permission as arguments for ``kubectl auth can-i``."""
         resource = f"{self.resource}.{self.group}" if self.group else self.resource
         resource += f"/{self.name}" if self.name and "/" not in self.resource else ""
         return f"{self.verb} {resource}" + ("" if self.cluster else f" -n {namespace}")
@@ -56,12 +59,13 @@ CLEAN = (*_each("create delete", "pods"),)
 LOGS = (Need("get", "pods/log"),)
 """An optional permission. Without it, a run prints a kubectl command in place of the log of a pod that restarts."""
 ROLES = {"observe": OBSERVE, "operate": OPERATE, "clean": CLEAN, "logs": LOGS}
-"""The permissions for looking, the further ones that a procedure needs, and the ones for clearing the files of a node
-without a pod."""
+"""The permissions by role. ``observe`` reads the cluster, ``operate`` adds what a procedure needs, ``clean`` creates
+helper pods to clear a node's files, and ``logs`` reads pod logs.
+"""
 
 
 def missing(api: Api, namespace: str, needs: Iterable[Need]) -> list[Need]:
-    """The permissions that the API server says are missing, in order."""
+    """Return the permissions in ``needs`` that the API server denies, in their original order."""
 
     def unless_allowed(need: Need) -> Need | None:
         resource, _, subresource = need.resource.partition("/")
@@ -77,7 +81,7 @@ def missing(api: Api, namespace: str, needs: Iterable[Need]) -> list[Need]:
 
 
 def require(api: Api, namespace: str, roles: Iterable[str]) -> None:
-    """Raises :class:`Refused`, naming each permission that is missing."""
+    """Check the permissions for ``roles``. Raises :class:`Refused` with all that are missing."""
     if lacking := missing(api, namespace, [need for role in roles for need in ROLES[role]]):
         raise Refused(
             f"the role lacks: {'; '.join(need.words(namespace) for need in lacking)}",

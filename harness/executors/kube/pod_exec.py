@@ -37,7 +37,7 @@ _NOT_EXECUTABLE = (126, 127)
 """The shell's exit codes for a program that cannot be executed or is not found."""
 
 PART = 32_768
-"""Bytes of standard input that are sent at once."""
+"""The chunk size for standard input, in bytes."""
 
 
 class Verdict(Enum):
@@ -82,7 +82,7 @@ class ExecResult:
 
     @property
     def unknown(self) -> bool:
-        """Whether it is not known if the command did its work."""
+        """Whether the command's outcome is unknown."""
         return self.verdict in (Verdict.BROKEN, Verdict.TIMEOUT)
 
     @property
@@ -91,7 +91,7 @@ class ExecResult:
 
     @property
     def text(self) -> str:
-        """What it printed, or why it could not, for people."""
+        """The command's output or, if there is none, the error, in human-readable form."""
         shown = self.stdout if self.ok else self.stderr or self.stdout
         return shown.decode(errors="replace").rstrip("\n") or self.error
 
@@ -106,20 +106,21 @@ class Place:
 
 
 class Job:
-    """A command that runs in a thread of its own."""
+    """A command that runs in its own thread."""
 
     def __init__(self, api: Api, place: Place, command: Sequence[str], timeout: float, stdin: bytes = b"") -> None:
         self._deadline = time.monotonic() + timeout
         self._timeout = timeout
         self._result = ExecResult(Verdict.TIMEOUT, None, b"", b"", f"no answer within {timeout:g} s")
-        # A daemon thread, so that a hanging connection does not keep the program from ending.
+        # Use a daemon thread, so that a hung connection does not prevent the process from exiting.
         work = partial(self._work, api, place, list(command), stdin)
         self._thread = threading.Thread(target=work, name=f"exec {place.pod}", daemon=True)
         self._thread.start()
 
     def result(self) -> ExecResult:
-        """Wait for the end, or for the deadline."""
-        self._thread.join(max(0.0, self._deadline - time.monotonic()) + 0.5)  # the thread has a shorter limit
+        """Wait until the command finishes or the deadline passes, and return the result."""
+        # Give the thread time to report its own timeout.
+        self._thread.join(max(0.0, self._deadline - time.monotonic()) + 0.5)
         return self._result
 
     def _work(self, api: Api, place: Place, command: list[str], stdin: bytes) -> None:
@@ -177,7 +178,7 @@ def run(api: Api, place: Place, command: Sequence[str], timeout: float, stdin: b
 
 
 def ended(stdout: bytes, stderr: bytes, status: bytes, broken: str = "") -> ExecResult:
-    """Read the status channel: a Kubernetes Status object, with the exit code as a cause if there is one."""
+    """Build the result from the status channel, which holds a Kubernetes Status with any exit code as a cause."""
     if not status:
         return ExecResult(Verdict.BROKEN, None, stdout, stderr, broken or "the connection ended without an exit code")
     try:
