@@ -1,4 +1,4 @@
-"""What a script has called, and which of its requests change the cluster."""
+"""Record the commands that a script runs and the requests that change the cluster."""
 
 from __future__ import annotations
 
@@ -20,7 +20,10 @@ _LOOKS = re.compile(
 
 
 class Changes:
-    """``call``: what a script has called last, and the lines from which; ``calls``: all that it has called."""
+    """A log of a script's commands and requests, with hooks that run before and after each change.
+
+    ``call`` is the most recent command and its source location. ``calls`` holds all distinct calls, in order.
+    """
 
     def __init__(self, cluster: LabCluster, times: Times) -> None:
         self.cluster, self.times = cluster, times
@@ -32,9 +35,13 @@ class Changes:
         self._called, self._number = Counter[str](), 0
 
     def remember(self, typed: Sequence[str], told: Sequence[str]) -> None:
-        """``told``: numbers of lines, then the names of their files."""
+        """Record a command and count how often it has run.
+
+        ``told`` is the call stack: the line numbers, followed by their file names. If it is empty, reuse the previous
+        location.
+        """
         text = shlex.join(typed)
-        if SHELLS_OF_NODES in typed:  # by the program ssh
+        if SHELLS_OF_NODES in typed:  # The lab's ssh program sent this command.
             node, *words = [one for one in typed[typed.index(SHELLS_OF_NODES) + 1 :] if one not in ("-i", "--")] or [""]
             text = " ".join(
                 words if words[:1] == ["helm"] else ["ssh", node, *words[2 * (words[:2] == ["sh", "-c"]) :]]
@@ -46,7 +53,7 @@ class Changes:
         self._called[text] += 1
 
     def note(self, what: str, by: str) -> Asked:
-        """Remember what is asked, and call ``before_change`` if it is a change: faults may be injected there."""
+        """Record a request. If it is a change, call ``before_change``, which may inject a fault."""
         changes = _LOOKS.search(what) is None
         self._number += changes
         self.asked.append(asked := Asked(self.cluster.now(), what, by, self._number * changes, *self.call))

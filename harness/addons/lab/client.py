@@ -1,4 +1,4 @@
-"""Asking a lab that runs, from another terminal or from its own shell."""
+"""A client for a running lab, used from the lab's shell or from another terminal."""
 
 from __future__ import annotations
 
@@ -17,13 +17,13 @@ from harness.errors import BadInput, OvnswapError
 from harness.util.bounded_read import MIB, read_bounded
 
 ANSWERS_WITHIN = 10.0
-"""Seconds in which a lab that runs must answer."""
+"""The timeout for a request to the lab, in seconds."""
 
 
 def running(environment: Mapping[str, str]) -> Path:
-    """The folder of the lab that is meant: the one whose shell this is, or else the only one.
+    """Return the state directory of the lab in ``OVNSWAP_LAB``, or else of the only running lab.
 
-    Raises :class:`BadInput` if there is none, or several.
+    Raise :class:`BadInput` if ``OVNSWAP_LAB`` does not identify a lab and there is not exactly one running lab.
     """
     own = environment.get("OVNSWAP_LAB")
     if own and (Path(own) / ABOUT).is_file():
@@ -31,7 +31,7 @@ def running(environment: Mapping[str, str]) -> Path:
     found = []
     for path in sorted(folders().glob("*")):
         if path.name.isdecimal() and (path / ABOUT).is_file():
-            with suppress(OSError):  # its process has ended
+            with suppress(OSError):  # Skip labs whose process has exited.
                 os.kill(int(path.name), 0)
                 found.append(path)
     if len(found) == 1:
@@ -43,7 +43,10 @@ def running(environment: Mapping[str, str]) -> Path:
 
 
 def ask(folder: Path, what: str, question: Mapping[str, Any]) -> Any:
-    """Ask the lab of ``folder`` one of its own questions. Raises :class:`BadInput` with its answer if it refuses."""
+    """Send a request to the ``/lab/<what>`` endpoint of the lab in ``folder`` and return the JSON response.
+
+    Raise :class:`BadInput` with the server's message if the lab rejects the request.
+    """
     try:
         config = json.loads(read_bounded(folder / KUBECONFIG, MIB, "the kubeconfig of a lab"))
         url, token = config["clusters"][0]["cluster"]["server"], config["users"][0]["user"]["token"]

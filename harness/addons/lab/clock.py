@@ -1,7 +1,7 @@
-"""The clock of people and the clock of the simulated cluster, which may go faster.
+"""Map between wall-clock time and the simulated cluster's time, which may run faster.
 
-Objects carry the time of people: what happened a minute ago has a timestamp of a minute ago, however fast the cluster
-goes. So ages that kubectl works out by itself agree with those that the API server prints.
+API objects have wall-clock timestamps, regardless of the cluster's speed. The ages that kubectl computes therefore
+match the ages that the API server prints.
 """
 
 from __future__ import annotations
@@ -16,49 +16,53 @@ from typing import Any
 from harness.addons.lab.protocols import LabCluster
 
 STEP = 1.0
-"""Cluster seconds after which watchers get to see what has changed while time is skipped."""
+"""The interval in cluster seconds at which watchers receive changes while time is skipped."""
 
 TICK = 0.05
-"""Seconds between two looks at the clock."""
+"""The interval in wall-clock seconds at which the cluster is advanced."""
 
 LAG = 1.0
-"""Seconds for which the cluster catches up at once, when nobody let time pass for longer."""
+"""The maximum wall-clock delay, in seconds, that the cluster catches up on in one advance."""
 
 REQUEST = 0.05
-"""Cluster seconds that each request takes."""
+"""The duration of each request, in cluster seconds."""
 
 OFTEN = 20
-"""From twice as many calls of the same command on each takes longer: nothing else would end a loop without a sleep."""
+"""The repetition threshold for slowing down a command.
+
+After twice this many identical calls, each call takes longer. Otherwise a loop without a sleep would not reach the time
+limit in practice.
+"""
 
 DAY = 86400.0
-"""A run begins at midnight (UTC): its dates are of today, and the same all day."""
+"""Seconds per day. A run starts at midnight UTC, so its timestamps have today's date and are reproducible all day."""
 
 
 class Times:
-    """Lets cluster time pass as wall time does, ``speed`` times as fast.
+    """A clock that advances cluster time at ``speed`` times the rate of wall-clock time.
 
-    ``wall`` is the clock of people, in seconds since 1970. ``passed`` and ``looks`` are called whenever cluster time
-    has passed; those of ``looks`` ask servers.
+    ``wall`` returns the wall-clock time in seconds since the epoch. The callbacks in ``passed`` and ``looks`` run
+    whenever cluster time advances. Callbacks that query servers belong in ``looks``.
     """
 
     in_turn = False
-    """Whether requests are answered one after the other, for clients that have the cluster's clock."""
+    """Whether requests are handled sequentially, which is needed for clients that run on cluster time."""
 
     def __init__(self, cluster: LabCluster, speed: float = 1.0, wall: Callable[[], float] = time.time) -> None:
         self.speed = speed
         self.passed: list[Callable[[], None]] = []
         self.looks: list[Callable[[], None]] = []
         self.repeated = 0
-        """How often the command that is carried out was called before."""
+        """The number of earlier calls of the current command."""
         self.step = math.inf
-        """Cluster seconds that pass at most between two calls of those."""
+        """The maximum number of cluster seconds between two runs of the callbacks."""
         self.tick = TICK
         self._cluster = cluster
         self._wall = wall
         self._known = [(cluster.kube.now(), wall())]
 
     def advance(self) -> None:
-        """Bring the cluster to the present. On a machine that is too busy for it the cluster goes slower."""
+        """Advance the cluster to the current time. If the machine cannot keep up, the cluster runs slower."""
         at, when = self._known[-1]
         behind = at + (self._wall() - when) * self.speed - self._cluster.kube.now()
         most = LAG * self.speed
@@ -67,25 +71,25 @@ class Times:
             self._known.append((self._cluster.kube.now(), self._wall()))
 
     def begin_request(self) -> None:
-        """Somebody asks for something."""
+        """Update the cluster time at the start of a request."""
         self.advance()
 
     async def turn(self, _what: str, *, takes_time: bool = True) -> None:
-        """Wait until a request may be answered."""
+        """Wait until a request may be handled."""
         self.begin_request()
 
     async def sleep(self, seconds: float, *, limit: bool = False) -> None:
-        """Wait until so many cluster seconds are over; ``limit``: while something else goes on."""
+        """Wait for ``seconds`` of cluster time. ``limit`` marks the wait as a timeout for a concurrent operation."""
         await asyncio.sleep(seconds / self.speed)
         self.advance()
 
     async def wait_until(self, is_over: Callable[[], bool]) -> None:
-        """Wait until that is true; it is asked again after each cluster second."""
+        """Wait until ``is_over`` returns true, checking once per cluster second."""
         while not is_over():
             await self.sleep(STEP)
 
     async def within(self, seconds: float, is_over: Callable[[], bool]) -> bool:
-        """Whether that becomes true before so many cluster seconds are over."""
+        """Return whether ``is_over`` becomes true within ``seconds`` of cluster time."""
         over = asyncio.create_task(self.sleep(seconds, limit=True))
         ends = asyncio.create_task(self.wait_until(is_over))
         try:
@@ -96,17 +100,17 @@ class Times:
             ends.cancel()
 
     async def ask(self, question: Callable[[], Any]) -> Any:
-        """Call ``question``, which asks servers, and return its answer."""
+        """Call ``question``, a function that queries servers, and return its result."""
         return question()
 
     async def go(self) -> None:
-        """Let time pass for ever."""
+        """Advance cluster time until the task is cancelled."""
         while True:
             self.advance()
             await asyncio.sleep(self.tick)
 
     def skip(self, seconds: float) -> None:
-        """Let cluster seconds pass at once, for somebody who waits for nothing else."""
+        """Advance cluster time by ``seconds`` immediately, for a caller that is only waiting for time to pass."""
         self.advance()
         self._run(seconds, STEP)
         self._known.append((self._cluster.kube.now(), self._wall()))
@@ -120,8 +124,10 @@ class Times:
                 call()
 
     def wall_of(self, at: float) -> float:
-        """When it was ``at`` on the simulated Kubernetes' clock, in seconds since 1970. What was before the lab began
-        went as fast as people's time."""
+        """Convert the simulated Kubernetes time ``at`` to seconds since the epoch.
+
+        Times before the start of the lab are converted at a speed of 1.
+        """
         if at < self._known[0][0]:
             return self._known[0][1] + at - self._known[0][0]
         number = bisect_right(self._known, at, key=lambda known: known[0]) - 1
@@ -130,29 +136,31 @@ class Times:
         return min(found, self._known[number + 1][1]) if number + 1 < len(self._known) else found
 
     def at(self, when: float) -> float:
-        """The reverse: what the simulated Kubernetes' clock showed at ``when``."""
+        """Convert the wall-clock time ``when`` to simulated Kubernetes time. This is the inverse of :meth:`wall_of`."""
         number = max(0, bisect_right(self._known, when, key=lambda known: known[1]) - 1)
         began, since = self._known[number]
         found = began + (when - since) * self.speed
         return min(found, self._known[number + 1][0]) if number + 1 < len(self._known) else found
 
     def stamp(self, at: float) -> str:
-        """That as the API writes it: RFC 3339, in whole seconds."""
+        """Format the simulated time ``at`` as an API timestamp: RFC 3339, in whole seconds."""
         return time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(int(self.wall_of(at))))
 
     def now(self) -> float:
-        """The clock of people, in seconds since 1970."""
+        """Return the wall-clock time in seconds since the epoch."""
         return self._wall()
 
 
 class Over(Exception):
-    """The time of a script that is played is over."""
+    """An interpreted script has reached its time limit or was stopped."""
 
 
 class PlayedTimes(Times):
-    """The clock of a script: it goes on when the script asks or waits, and only then. At ``until``, in cluster seconds,
-    and when somebody has ``stopped`` it, :class:`Over` is raised. Nothing is awaited for longer than ``patience``,
-    and while it is ``frozen`` no time passes."""
+    """The clock of an interpreted script, which advances only when the script sends a request or waits.
+
+    The clock raises :class:`Over` when cluster time reaches ``until`` or when ``stopped`` returns true. ``patience``
+    limits each wait, in cluster seconds. No time passes while ``frozen`` is set.
+    """
 
     def __init__(self, cluster: LabCluster) -> None:
         began, today = cluster.kube.now(), time.time() // DAY * DAY
@@ -161,7 +169,7 @@ class PlayedTimes(Times):
         self.stopped: Callable[[], bool] = lambda: False
 
     def advance(self) -> None:
-        """Nothing: time does not pass by itself."""
+        """Do nothing, because this clock does not follow wall-clock time."""
 
     def begin_request(self) -> None:
         self._pass(REQUEST * max(1, self.repeated // OFTEN) ** 2)

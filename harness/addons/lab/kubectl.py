@@ -1,8 +1,8 @@
-"""What kubectl does for the commands that scripts type most, by the API server itself.
+"""An in-process implementation of the most common kubectl commands.
 
-The real one takes a tenth of a second of processor time to start. This one answers only what is quite clear and goes
-well, in kubectl's own words; for everything else it raises :class:`Unsure` before anything is done, and the real one is
-asked.
+The real kubectl needs about 0.1 CPU seconds to start. This implementation handles only unambiguous commands that are
+expected to succeed, and prints the same output as kubectl. For any other command it raises :class:`Unsure` before
+making a change, so that the caller can fall back to the real kubectl.
 """
 
 from __future__ import annotations
@@ -41,16 +41,19 @@ _SECONDS = re.compile(r"(\d+)(s|m|h)")
 _CONDITION = re.compile(r"delete|condition=(?P<name>\w+)(=(?P<value>\w+))?")
 _NONE = "No resources found\n"
 LONG = 86400.0
-"""Cluster seconds after which nobody waits any more who has given no limit."""
+"""The timeout in cluster seconds for commands that do not specify one."""
 
 
 class Unsure(Exception):
-    """The real kubectl has to answer."""
+    """The command is not supported in process and needs the real kubectl."""
 
 
 @dataclass(frozen=True, slots=True)
 class Words:
-    """``names`` are the words that are no options, and ``behind`` those behind ``--``."""
+    """A parsed kubectl command line.
+
+    ``names`` holds the positional arguments, and ``behind`` holds the arguments after ``--``.
+    """
 
     names: Sequence[str]
     options: Mapping[str, str]
@@ -62,18 +65,18 @@ class Words:
 
     @property
     def chosen(self) -> dict[str, str]:
-        """Its selectors, as parameters of a request."""
+        """The label and field selectors, as query parameters."""
         labels, fields = self.options.get("selector", ""), self.options.get("field-selector", "")
         return {"labelSelector": labels, "fieldSelector": fields}
 
     def only(self, *known: str) -> None:
-        """Raises :class:`Unsure` if there is any other option than ``known``, or ``--namespace``."""
+        """Raise :class:`Unsure` if the command has an option other than ``--namespace`` and those in ``known``."""
         if not {*self.options} <= {*known, "namespace"}:
             raise Unsure
 
 
 def read(typed: Sequence[str]) -> Words:
-    """Raises :class:`Unsure`."""
+    """Parse kubectl arguments. Raise :class:`Unsure` for an unsupported or repeated option."""
     names: list[str] = []
     options: dict[str, str] = {}
     given = iter(parts(typed))
@@ -90,8 +93,10 @@ def read(typed: Sequence[str]) -> Words:
 
 
 def about(names: Sequence[str]) -> tuple[Resource, str, Sequence[str]]:
-    """``pod NAME MORE...`` or ``pod/NAME MORE...``: the kind, the name ("": none), and what follows. Raises
-    :class:`Unsure`."""
+    """Parse ``pod NAME MORE...`` or ``pod/NAME MORE...`` into the resource, the name and the remaining arguments.
+
+    The name is "" if none is given. Raise :class:`Unsure` if the resource type is missing or unknown.
+    """
     if not names:
         raise Unsure
     kind, slash, name = names[0].partition("/")
@@ -102,7 +107,11 @@ def about(names: Sequence[str]) -> tuple[Resource, str, Sequence[str]]:
 
 
 class Answer(NamedTuple):
-    """``later`` is printed by a second program: whoever reads only what comes first may be gone by then."""
+    """The exit code and output of a command.
+
+    ``later`` is output that a second process would print. A reader that needs only the first part may have exited by
+    then.
+    """
 
     code: int
     out: bytes = b""
@@ -111,8 +120,11 @@ class Answer(NamedTuple):
 
 
 class QuickKubectl:
-    """Called by the thread that serves the API. ``alone``: there is no real kubectl to ask, so it also does what it
-    only knows the effect of, and raises the API server's Refusal."""
+    """An in-process kubectl, which must be called from the thread that serves the API.
+
+    Set ``alone`` if there is no real kubectl to fall back to. It then also runs commands whose effect it can reproduce
+    but whose exact output it cannot, and it propagates the API server's Refusal.
+    """
 
     def __init__(self, changes: Changes, objects: Objects, containers: Containers, *, alone: bool = False) -> None:
         self._alone = alone
@@ -139,7 +151,7 @@ class QuickKubectl:
         }
 
     async def answer(self, typed: Sequence[str]) -> Answer:
-        """Raises :class:`Unsure`: then nothing was done."""
+        """Run a kubectl command. If this raises :class:`Unsure`, nothing was changed."""
         words = read(typed)
         verb = self._verbs.get(words.names[0]) if words.names else None
         if verb is None or (words.behind and words.names[0] != "exec"):
@@ -147,11 +159,11 @@ class QuickKubectl:
         return await verb(words)
 
     def _doubt(self, doubtful: object = True) -> None:
-        """Leave it to the real kubectl, if there is one."""
+        """Raise :class:`Unsure` if ``doubtful`` is true and a real kubectl is available."""
         if doubtful and not self._alone:
             raise Unsure
 
-    # -- looking ----------------------------------------------------------------------------------------------------
+    # -- reads --------------------------------------------------------------------------------------------------------
 
     async def _get(self, words: Words) -> Answer:
         words.only("selector", "field-selector", "output", "all-namespaces", "no-headers")
@@ -178,7 +190,7 @@ class QuickKubectl:
         return _said(written(form, items, single=bool(name)))
 
     def _begin(self, resource: Resource, requests: int = 1) -> None:
-        """Let the time pass that so many requests take, and look at the objects as they are now."""
+        """Advance the clock by the duration of ``requests`` requests, then refresh the objects of ``resource``."""
         for _ in range(requests):
             self._objects.times.begin_request()
         self._objects.refresh([resource])
@@ -191,7 +203,10 @@ class QuickKubectl:
             raise
 
     def pod(self, namespace: str, name: str) -> Object:
-        """The pod that ``kubectl exec NAME`` means: of a workload one that is ready. Raises Refusal."""
+        """Return the pod that ``kubectl exec NAME`` selects. For a workload, prefer a ready pod.
+
+        Raise Refusal if the pod is not found.
+        """
         self._begin(resources.PODS, 2)
         resource, name, _ = about([name if "/" in name else f"pod/{name}"])
         found = self._one(Target(resource, namespace, name))
@@ -205,7 +220,7 @@ class QuickKubectl:
     def _listed(self, target: Target, chosen: Mapping[str, str]) -> list[Object]:
         return [*filter(_wanted(chosen).chosen, self._objects.listed(target.resource, target.namespace))]
 
-    # -- in containers ----------------------------------------------------------------------------------------------
+    # -- commands in containers ---------------------------------------------------------------------------------------
 
     async def _exec(self, words: Words) -> Answer:
         words.only("container")
@@ -231,16 +246,19 @@ class QuickKubectl:
         return Answer(code, bytes(out), bytes(err))
 
     async def run_in(self, name: str, shell: Shell, words: list[str], streams: Streams) -> int | None:
-        """Run a command in the ``shell`` of the pod or node ``name``, and note it. None: there is no such program."""
+        """Log a command and run it in the ``shell`` of the pod or node ``name``.
+
+        Return the exit code, or None if the program is not found.
+        """
         asked = self._changes.note(f"exec in {name}: {' '.join(words)}", "kubectl exec")
         try:
             return await self._containers.run(shell, words, streams)
-        finally:  # whoever typed it may have left
+        finally:  # Also run the hook if the client has disconnected.
             if asked.number:
                 self._changes.after_change(asked)
 
     async def _ko(self, words: Words) -> Answer:
-        """``status``, ``dbstatus`` and ``kick`` as the lab's plugin ``kubectl-ko`` does them in the leader's pod."""
+        """Run ``status``, ``dbstatus`` or ``kick`` in the leader's pod, like the lab's ``kubectl-ko`` plugin."""
         words.only()
         short, verb, *named = [*words.names[1:], "", ""][: max(2, len(words.names) - 1)]
         database = next((one for one in DATABASES if one.value == short), None)
@@ -263,7 +281,7 @@ class QuickKubectl:
                 return Answer(1, b"".join(one.out for one in said), said[-1].err)
         return Answer(0, said[0].out, later=b"".join(one.out for one in said[1:]))
 
-    # -- changing ---------------------------------------------------------------------------------------------------
+    # -- writes -------------------------------------------------------------------------------------------------------
 
     def _changed(self, target: Target, verb: str, patch: Any, kind: str, done: str) -> Answer:
         asked = self._changes.note(f"PATCH {target.path}", f"kubectl {verb}")
@@ -278,7 +296,7 @@ class QuickKubectl:
         return _said(f"{full_name(target.resource, target.name)} {done}\n")
 
     def _target(self, words: Sequence[str], namespace: str, part: str = "") -> tuple[Target, Sequence[str]]:
-        """The one object that is to be changed, and what follows it."""
+        """Return the single object to change and the remaining arguments."""
         resource, name, more = about(words)
         if not name:
             raise Unsure
@@ -288,7 +306,10 @@ class QuickKubectl:
         return target, more
 
     async def _label(self, words: Words) -> Answer:
-        """And ``annotate``: ``KEY=VALUE`` and ``KEY-``, each of which changes something."""
+        """Run ``label`` or ``annotate`` with ``KEY=VALUE`` and ``KEY-`` arguments.
+
+        If an argument would change nothing, fall back to the real kubectl when one is available.
+        """
         words.only("overwrite")
         verb, field = words.names[0], "labels" if words.names[0] == "label" else "annotations"
         target, changes = self._target(words.names[1:], words.namespace)
@@ -321,7 +342,7 @@ class QuickKubectl:
         return self._changed(target, verb, patch, STRATEGIC, f"{verb}ed")
 
     async def _drain(self, words: Words) -> Answer:
-        """kubectl, pkg/drain: the pods of DaemonSets stay."""
+        """Cordon a node and delete its pods, except for DaemonSet pods (kubectl, pkg/drain)."""
         self._doubt()
         words.only("ignore-daemonsets", "delete-emptydir-data", "force", "timeout", "grace-period")
         if "ignore-daemonsets" not in words.options:
@@ -340,7 +361,7 @@ class QuickKubectl:
         return self._changed(target, "scale", {"spec": {"replicas": int(replicas)}}, MERGE, "scaled")
 
     async def _set(self, words: Words) -> Answer:
-        """``set env`` of variables that are there."""
+        """Run ``set env`` to change existing environment variables."""
         words.only()
         if words.names[1:2] != ["env"]:
             raise Unsure
@@ -375,7 +396,7 @@ class QuickKubectl:
         return answer._replace(out=answer.out.replace(b" patched", b" patched (no change)")) if same else answer
 
     async def _delete(self, words: Words) -> Answer:
-        """Pods, by name or label, and nodes."""
+        """Delete pods or nodes, by name or selector."""
         words.only("selector", "wait", "field-selector", "timeout")
         targets = self._targets(words)
         self._doubt(
@@ -400,10 +421,10 @@ class QuickKubectl:
                 return Answer(1, err=b"error: timed out waiting for the condition\n")
         return _said("".join(f'{one.resource.kind.lower()} "{one.name}" deleted\n' for one in targets) or _NONE)
 
-    # -- waiting ----------------------------------------------------------------------------------------------------
+    # -- waits --------------------------------------------------------------------------------------------------------
 
     def _targets(self, words: Words) -> list[Target]:
-        """``KIND NAME...``, ``KIND/NAME``, or ``KIND`` with a label; each of them is there."""
+        """Resolve ``KIND NAME...``, ``KIND/NAME`` or ``KIND`` with a selector, and check that each object exists."""
         resource, name, more = about(words.names[1:])
         names = [one.removeprefix(words.names[1].removesuffix(name)) for one in (name, *more)] if name else []
         names = names if "/" in words.names[1] else [name, *more][: len(names)]
@@ -419,7 +440,7 @@ class QuickKubectl:
         return targets
 
     async def _wait(self, words: Words) -> Answer:
-        """For a condition, or for the end of objects (kubectl, pkg/cmd/wait)."""
+        """Wait for objects to meet a condition or to be deleted (kubectl, pkg/cmd/wait)."""
         words.only("for", "selector", "field-selector", "timeout")
         wanted = _CONDITION.fullmatch(words.options.get("for", ""))
         ends = self._objects.times.now() + (_seconds(words.options.get("timeout", "30s")) or math.nan)
@@ -445,7 +466,10 @@ class QuickKubectl:
         return _said("".join(said)) if said else Answer(int(bool(wanted["name"])), err=_NONE.encode())
 
     async def _rollout(self, words: Words) -> Answer:
-        """``rollout status``: a line for each change of the workload."""
+        """Run ``rollout status``, ``restart``, ``pause`` or ``resume``.
+
+        ``status`` prints a line for each change of the workload.
+        """
         words.only("timeout")
         seconds = _seconds(words.options.get("timeout", "0s"))
         verb = "".join(words.names[1:2])
@@ -481,8 +505,10 @@ class QuickKubectl:
         return Answer(int(bool(problem)), "".join(said).encode(), problem.encode())
 
     async def _becomes(self, target: Target, seconds: float, is_it: Callable[[Object | None], bool]) -> bool:
-        """Wait until ``is_it`` says so of what the object is, or becomes: None when it is gone. False if the time is
-        over before."""
+        """Wait until ``is_it`` accepts the current or a later state of the object. Return False on timeout.
+
+        ``is_it`` receives None if the object does not exist.
+        """
         objects, times = self._objects, self._objects.times
         at, key = objects.version, (target.resource.kind, target.namespace, target.name)
 
@@ -504,7 +530,7 @@ def _said(text: str) -> Answer:
 
 
 def _seconds(text: str) -> int | None:
-    """A time limit; None if it is not clear."""
+    """Parse a duration such as ``5m`` into seconds. Return None if the format is not supported."""
     found = _SECONDS.fullmatch(text)
     return int(found[1]) * {"s": 1, "m": 60, "h": 3600}[found[2]] if found else None
 
@@ -516,14 +542,14 @@ def _wanted(query: Mapping[str, str], accept: str = "") -> Wanted:
         raise Unsure from None
 
 
-# -- objects as ``kubectl get`` prints them (kubernetes/cli-runtime, pkg/printers) -------------------------------------
+# -- output formats of ``kubectl get`` (kubernetes/cli-runtime, pkg/printers) -----------------------------------------
 
 WIDTH, GAP = 6, 3
-"""The least width of a column, and what is left free behind its longest cell."""
+"""The minimum width of a column, and the padding after its longest cell."""
 
 
 def lined_up(table: Object, *, wide: bool, heads: bool, spaces: bool) -> str:
-    """A Table of the API server, lined up; ``spaces``: with a column of namespaces."""
+    """Format an API Table as aligned columns. ``spaces`` adds a namespace column."""
     columns = [number for number, one in enumerate(table["columnDefinitions"]) if wide or not one["priority"]]
     rows = [[str(row["cells"][number]) for number in columns] for row in table["rows"]]
     if not all(cell.isprintable() for row in rows for cell in row):
@@ -539,12 +565,12 @@ def lined_up(table: Object, *, wide: bool, heads: bool, spaces: bool) -> str:
 
 
 def full_name(resource: Resource, name: str) -> str:
-    """``deployment.apps/NAME``."""
+    """Return a name qualified with its kind and group, such as ``deployment.apps/NAME``."""
     return f"{resource.kind.lower()}{'.' * bool(resource.group)}{resource.group}/{name}"
 
 
 def written(form: str, items: Sequence[Object], *, single: bool) -> str:
-    """In one of the forms that programs read. Raises :class:`Unsure` for others."""
+    """Format objects as JSON or with a JSONPath template. Raise :class:`Unsure` for other output formats."""
     plain = [{**one, "metadata": {k: v for k, v in one["metadata"].items() if k != "managedFields"}} for one in items]
     many = {"apiVersion": "v1", "items": plain, "kind": "List", "metadata": {"resourceVersion": ""}}
     data = plain[0] if single else many

@@ -1,4 +1,4 @@
-"""What happens to the machines below a lab when nobody types: events as data, played in the cluster's time."""
+"""Simulate infrastructure events, such as node reboots. Events are defined in TOML and run in cluster time."""
 
 from __future__ import annotations
 
@@ -20,13 +20,13 @@ from harness.executor import NodeCommands
 OURS = Path(__file__).with_suffix(".toml")
 CONTROL_PLANE = "node-role.kubernetes.io/control-plane"
 LOOK = 2.0
-"""Cluster seconds between two looks while a step waits."""
+"""The polling interval of a waiting step, in cluster seconds."""
 SETTLES_IN = 300.0
-"""Cluster seconds that a machine may take to be Ready."""
+"""The timeout for a node to become Ready, in cluster seconds."""
 DRAINS = 1800.0
-"""The same until a drained node is empty. Cluster API waits for ever if nobody sets nodeDrainTimeout."""
+"""The timeout for a drain, in cluster seconds. Cluster API waits indefinitely unless nodeDrainTimeout is set."""
 REBOOTS = 120.0
-"""Cluster seconds for which a machine that reboots is away."""
+"""The downtime of a rebooting machine, in cluster seconds."""
 ACTS = ("start", "stop", "reboot", "label", "taint", "cordon", "uncordon", "drain", "delete")
 _KEY = r"[A-Za-z0-9][-\w./]*"
 _STEP = re.compile(
@@ -34,12 +34,15 @@ _STEP = re.compile(
     rf"|taint \S+ {_KEY}(?:(?:=[-\w.]*)?:(?:NoSchedule|PreferNoSchedule|NoExecute)|-)",
     re.ASCII,
 )
-"""Labels and taints are written as for kubectl."""
+"""The syntax of a step. Labels and taints use kubectl's syntax."""
 
 
 class Event(NamedTuple):
-    """``steps`` are pairs: an act and its node (with a label or taint), or ``wait`` and seconds;
-    ``each``: once for each member."""
+    """An infrastructure event.
+
+    Each step is a pair: an action and its node (with an optional label or taint), or ``wait`` and a number of seconds.
+    If ``each`` is set, the steps run once for each member.
+    """
 
     says: str
     each: bool
@@ -47,7 +50,7 @@ class Event(NamedTuple):
 
 
 def read(text: str, source: str) -> dict[str, Event]:
-    """Events by name. Raises :class:`BadInput` naming ``source`` and the step that can't be played."""
+    """Parse TOML into events, keyed by name. Raise :class:`BadInput` with ``source`` and any invalid step."""
     try:
         data = tomllib.loads(text)
     except tomllib.TOMLDecodeError as error:
@@ -68,7 +71,7 @@ def read(text: str, source: str) -> dict[str, Event]:
 
 
 def leaves_majority(event: Event, members: int) -> bool:
-    """Whether a controller that takes deleted nodes out can keep a majority of so many members."""
+    """Return whether ``members`` members can keep quorum during the event, if a controller removes deleted nodes."""
     away, most = set[str](), 0
     for act, node in event.steps:
         if act == "stop":
@@ -80,8 +83,11 @@ def leaves_majority(event: Event, members: int) -> bool:
 
 
 class Infrastructure:
-    """Plays events on ``cluster``. ``happened`` has each step with its time. To be called as
-    :class:`harness.addons.lab.practice.Practice` is."""
+    """A runner for infrastructure events on ``cluster``.
+
+    ``happened`` records each step with its time. The calling rules of :class:`harness.addons.lab.practice.Practice`
+    also apply to this class.
+    """
 
     def __init__(self, cluster: LabCluster) -> None:
         self.happened: list[tuple[float, str]] = []
@@ -90,8 +96,11 @@ class Infrastructure:
         self._nodes = cast(NodeCommands, cluster)
 
     def begin(self, asked: Mapping[str, Any]) -> dict[str, Any]:
-        """What ``ovnswap lab event`` asks for: an event of ``text``, if it names one, and what has happened from number
-        ``since`` on."""
+        """Handle an ``ovnswap lab event`` request.
+
+        If the request has a ``name``, start that event from the TOML in ``text``. Return the log entries from index
+        ``since``.
+        """
         if name := str(asked.get("name") or ""):
             known = read(str(asked["text"]), str(asked["source"]))
             if name not in known:
@@ -103,7 +112,7 @@ class Infrastructure:
         return {"over": self.over, "lines": [f"{at:6.0f} s: {words}" for at, words in news]}
 
     def play(self, event: Event) -> None:
-        """Raises :class:`BadInput` if a machine is missing."""
+        """Start an event. Raise :class:`BadInput` if the lab lacks a machine that the event needs."""
         playing = self._steps(event, self._rounds(event))
         self.over = False
         self._go_on(playing)
@@ -117,7 +126,7 @@ class Infrastructure:
         self._cluster.kube.clock.call_later(seconds, lambda: self._go_on(playing))
 
     def _steps(self, event: Event, rounds: list[dict[str, str]]) -> Iterator[float]:
-        """Plays the event; yields the cluster seconds until it goes on."""
+        """Run the steps of the event, and yield the duration of each wait in cluster seconds."""
         for nodes in rounds:
             for act, what in event.steps:
                 if act == "wait":
@@ -126,16 +135,16 @@ class Infrastructure:
                 role, *more = what.split()
                 try:
                     yield from self._do(act, nodes.get(role, role), *more)
-                except (OvnswapError, Refusal) as error:  # somebody else was there first
+                except (OvnswapError, Refusal) as error:  # Another client may have changed the node first.
                     seen = error.status["message"] if isinstance(error, Refusal) else error.seen
                     self._note(f"{act} {nodes.get(role, role)}: {seen}")
 
     def _rounds(self, event: Event) -> list[dict[str, str]]:
-        """For each round of the steps, the machine behind each role. Raises :class:`BadInput` if one is missing."""
+        """Return a mapping of roles to machines for each round. Raise :class:`BadInput` if a machine is missing."""
         view = self._cluster.view()
         hosts = health.member_hosts(view, Database.NB)
         members = [node.name for node in view.nodes if node.address in hosts]
-        machines = self._cluster.spec.node_names()  # Kubernetes need not know all of them
+        machines = self._cluster.spec.node_names()  # This includes machines that have no Node object.
         others = [name for name in machines if name not in members]
         if event.each:
             if len(others) < len(members):
@@ -181,18 +190,19 @@ class Infrastructure:
             case "cordon" | "uncordon":
                 self._nodes.cordon(node, act == "cordon")
             case "drain":
-                evicted = self._pods(node)  # others may come in their place: ovn-central's bear a cordon
+                # Wait only for the current pods, because new ovn-central pods tolerate the cordon.
+                evicted = self._pods(node)
                 yield from self._until(lambda: not [*map(self._evict, set(evicted) & set(self._pods(node)))], DRAINS)
             case "delete":
                 self._nodes.delete_node(node)
 
     def _pods(self, node: str) -> list[str]:
-        """The pods on a node that ``kubectl drain --ignore-daemonsets`` evicts, or waits for."""
+        """Return the pods on a node that ``kubectl drain --ignore-daemonsets`` evicts or waits for."""
         found = [pod for pod in self._cluster.kube.pods.values() if pod.node == node]
         return [pod.name for pod in found if pod.owner_kind != "DaemonSet"]
 
     def _evict(self, pod: str) -> None:
-        """Unless a PodDisruptionBudget keeps it for now."""
+        """Try to evict a pod. Ignore a refusal, for example from a PodDisruptionBudget."""
         with suppress(Refusal):
             self._cluster.kube.evict(self._cluster.spec.namespace, pod)
 

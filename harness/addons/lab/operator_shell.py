@@ -1,6 +1,7 @@
-"""The operator's prompt: a shell whose kubectl, helm and ssh go to a simulated cluster, all in this process.
+"""An in-process operator shell whose kubectl, helm and ssh commands act on a simulated cluster.
 
-Nothing here starts a process, or opens a file of this machine: a script has the files that it is given, in memory.
+The shell starts no processes, and scripts cannot open files on the host. A script can access only the in-memory files
+that it is given.
 """
 
 from __future__ import annotations
@@ -25,17 +26,17 @@ from harness.addons.lab.shell.filesystem import Files, Mount, Tree
 from harness.addons.lab.shell.interpreter import Call, Input, Program, Shell, Unknown, Watcher
 
 HOME, INSIDE = "/script", "/etc/ovn"
-"""Where a script and the files beside it are, and where a container of ovn-central has the databases."""
+"""The directory of the script and its files, and the database directory in an ovn-central container."""
 MADE = ("/var/tmp", "/var/log", "/var/lock", "/var/run", "/var/backups", "/run/lock")
 """Empty directories that scripts expect on any machine."""
 ON_NODES = ("cp", "ls", "mv", "ovsdb-tool", "rm", "unlink")
-"""What these do with the databases' files happens on the nodes on which a script is typed."""
+"""Programs that run on the script's nodes when they access the database directory."""
 KNOWN = {"PATH": "/usr/bin:/bin", "USER": "root", "UID": "0", "EUID": "0", "HOSTNAME": "lab"}
 _OF_CLIENT = ("context", "kubeconfig", "namespace", "request-timeout")
 
 
 def finish(work: Coroutine[Any, Any, int]) -> int:
-    """The result of ``work``, which waits for nothing but the cluster's clock."""
+    """Run a coroutine without an event loop and return its result. It may wait only for the cluster's clock."""
     try:
         while True:
             work.send(None)
@@ -48,8 +49,11 @@ def _cannot(what: str) -> None:
 
 
 class Prompt(Watcher):
-    """``texts``: files in :data:`HOME`, by name. ``here``: the nodes on which it is typed. ``namespace``: kubectl's,
-    where a command names none. What only a real program can tell raises :class:`Unknown`."""
+    """An operator's shell session. Commands that need a real program raise :class:`Unknown`.
+
+    ``texts`` holds the files in :data:`HOME`, by name. ``here`` lists the nodes on which the commands run.
+    ``namespace`` is kubectl's default namespace.
+    """
 
     def __init__(self, changes: Changes, texts: Mapping[str, str], here: Sequence[str], namespace: str) -> None:
         super().__init__()
@@ -70,7 +74,7 @@ class Prompt(Watcher):
         self.move(here, HOME)
 
     def move(self, here: Sequence[str], folder: str) -> None:
-        """Go on at the prompt of these nodes."""
+        """Move the session to the nodes ``here``, with ``folder`` as the working directory."""
         self.here, directory = here, self.cluster.spec.directory
         tree = self.containers.nodes.files(here[0]) if self.cluster.machines.named(here[0]) else Tree()
         self.shell.files = Files(self._own, [Mount(path, tree, directory) for path in (directory, INSIDE)])
@@ -106,7 +110,7 @@ class Prompt(Watcher):
         return 0
 
     def _remember(self, call: Call, words: Sequence[str]) -> None:
-        """Each line that has called it, the innermost first."""
+        """Record a command with its call stack, innermost line first."""
         frames = [*dict.fromkeys(one[:2] for one in call.shell.frames if one.line and one.node.type == "command")]
         if not self._in_program:
             self.changes.remember(words, [*(str(line) for _, line in frames), *(file for file, _ in frames)])
@@ -175,7 +179,7 @@ class Prompt(Watcher):
         return await self._remote(remote, ("ssh", node), SHELLS_OF_NODES, node)
 
     def shell_in(self, namespace: str, name: str) -> tuple[str, Shell]:
-        """The name of a pod or node, and a shell there. Raises :class:`NotRunning` and Refusal."""
+        """Return the name of a pod or node and a shell in it. Raise :class:`NotRunning` or Refusal on failure."""
         if namespace != SHELLS_OF_NODES:
             pod = self.quick.pod(namespace, name)
             return pod["metadata"]["name"], self.containers.inside(pod, "")
@@ -200,7 +204,7 @@ class Prompt(Watcher):
 
 
 def host_of_ssh(words: Sequence[str]) -> tuple[str, str]:
-    """(``[USER@]NODE``, the command) of what stands behind ``ssh``."""
+    """Split the arguments of ``ssh`` into ``[USER@]NODE`` and the remote command."""
     while words[0].startswith("-"):
         words = words[2 if re.fullmatch("-[BbcDEeFIiJLlmOopQRSWw]", words[0]) else 1 :]
     return words[0], " ".join(words[1:]).removeprefix("-- ")

@@ -1,4 +1,4 @@
-"""Somebody practises on a lab: what is prepared for that, what goes wrong, and what became of it."""
+"""Set up a practice session in a lab, inject faults, and evaluate the result."""
 
 from __future__ import annotations
 
@@ -31,16 +31,16 @@ from harness.tape import Tape
 from harness.util.quoting import clean
 
 LOOK = 2.0
-"""Cluster seconds between two looks at the cluster."""
+"""The interval between status checks, in cluster seconds."""
 
 WRITES = 5.0
-"""Cluster seconds in which the client writes the rows that a recovery has to keep."""
+"""The time in cluster seconds during which the client writes the rows that a recovery must preserve."""
 
 ROLLS = 300.0
-"""Cluster seconds in which rollouts may come to their end after somebody has left."""
+"""The timeout for rollouts to finish after the session ends, in cluster seconds."""
 
 FIRST, LAST = 120, 900
-"""Cluster seconds between which something goes wrong on a game day."""
+"""The earliest and latest time of the game day fault, in cluster seconds."""
 
 SURPRISES = (
     FaultKind.CRASH,
@@ -53,14 +53,14 @@ SURPRISES = (
     FaultKind.WIPE,
     FaultKind.DELAY,
 )
-"""What may happen on a game day. It lasts until somebody ends it."""
+"""The possible game day faults. The lab does not revert them automatically."""
 
 NO_PLAN = Plan("practice", "practice", None, None, ())
 
 
 @dataclass(frozen=True, slots=True)
 class Judged:
-    """What became of it. ``lowest``: how many servers could still fail at the worst moment seen."""
+    """The result of a session. ``lowest`` is the lowest observed failure tolerance of each database."""
 
     end: EndLooks
     history: History
@@ -69,10 +69,10 @@ class Judged:
 
 
 class Practice:
-    """Records and judges what happens while somebody works on ``cluster`` and a client writes.
+    """A session that records and checks ``cluster`` while an operator works on it and a test client writes.
 
-    Everything here is to be called between two requests (:meth:`harness.addons.lab.server.app.ApiServer.do`), or when
-    the server is closed. Where servers are real, several threads may do so.
+    Call its methods only between two requests (:meth:`harness.addons.lab.server.app.ApiServer.do`) or after the server
+    is closed. With real database servers, several threads may call them.
     """
 
     def __init__(self, cluster: LabCluster, times: Times) -> None:
@@ -97,20 +97,21 @@ class Practice:
             with self._lock:
                 view = self._watched.view()
                 if not view.pods_of(CENTRAL) and not isinstance(self._cluster, SimulatedExecutor):
-                    # Whoever has stopped all servers may found the databases anew (S16). The files of real servers do
-                    # not tell that these have stopped, and nobody reports what is typed.
+                    # An operator who has stopped all servers may bootstrap the databases again (S16). Assume that this
+                    # happens, because the files of real servers do not show that they stopped, and manual commands are
+                    # not reported to the monitor.
                     for database in DATABASES:
                         self._watched.monitor.act(Act(view.at, OPERATOR, "found_cluster", (database,), view))
 
     def stop_writes(self) -> None:
-        """Let the client write some rows, and then no more, as in a cluster that has lost its majority."""
+        """Let the client write some rows and then stop it, as if the cluster had lost quorum."""
         self._cluster.sleep(WRITES)
         self._client.stop()
 
-    # -- what goes wrong --------------------------------------------------------------------------------------------
+    # -- faults -------------------------------------------------------------------------------------------------------
 
     def surprise_by(self, seed: int) -> None:
-        """Let something go wrong, at a time and place that ``seed`` decides."""
+        """Schedule a game day fault. ``seed`` determines its kind, node and time."""
         tape = Tape(seed=seed)
         possible = [kind for kind in SURPRISES if kind in self._cluster.faults]
         kind = possible[tape.choose("game day: fault", len(possible))]
@@ -121,7 +122,7 @@ class Practice:
         self._cluster.arm(FaultPlan((TimedFault(float(after), self.surprise),)))
 
     def hurt(self, asked: Any) -> Any:
-        """What ``ovnswap lab fault`` asks for. Raises :class:`BadInput` for no such fault or node."""
+        """Handle an ``ovnswap lab fault`` request. Raise :class:`BadInput` for an unknown fault or node."""
         known = {kind.value: kind for kind in FaultKind}
         kind = known.get(str(asked.get("fault")))
         if kind is None:
@@ -131,10 +132,10 @@ class Practice:
             raise BadInput(f"{kind.value} of which node?", todo=f"one of: {', '.join(self._cluster.machines.hosts)}")
         return {"changed": self._cluster.inject(Fault(kind, nodes))}
 
-    # -- how it goes ------------------------------------------------------------------------------------------------
+    # -- status and result --------------------------------------------------------------------------------------------
 
     def status(self, _asked: Any = None) -> Any:
-        """What ``ovnswap lab status`` shows."""
+        """Return the output lines of ``ovnswap lab status``."""
         with self._lock:
             view = self._watched.view()
         history = self._client.history()
@@ -151,7 +152,10 @@ class Practice:
         return {"lines": [*lines, f"client:  last write acknowledged: {writes}; {more}"]}
 
     def end(self, *, finished: bool = True) -> Judged:
-        """Let the cluster come to rest, stop the client, and judge. What was not ``finished`` need not be in order."""
+        """Wait for the cluster to settle, stop the client, and evaluate the session.
+
+        If ``finished`` is false, the cluster is not required to be in a clean final state.
+        """
 
         def rolled() -> bool:
             going = (one for one in self._watched.view().workloads if not one.paused and one.strategy != "OnDelete")
@@ -162,10 +166,10 @@ class Practice:
                 self._cluster.wait(rolled, ROLLS, "rollouts to end")
             settle(self._watched)
             history = self._client.stop()
-            # What is not in order is named already, and need not be named again as what the run has left.
+            # Health problems are already reported, so do not report them again as leftovers of the run.
             rests = finished and not health.all_problems(self._cluster.view())
             end = judge(self._cluster, NO_PLAN, history, self._watched.monitor, self._watched.before, finished=rests)
-            for database in DATABASES:  # a server goes on with a file that was removed until it ends
+            for database in DATABASES:  # A server keeps using a deleted file until it exits.
                 for node, status in self._cluster.view().statuses(database):
                     names = self._cluster.files(node).names if status.is_member else None
                     if names is not None and database.file not in names:
@@ -178,12 +182,12 @@ class Practice:
             reasons = (*end.lost, *end.violations, *end.problems)
             verdict = "failed" if reasons else "done"
             recording = self._recorder.recording(self._cluster.name, verdict, reasons, history)
-            # Where no server answered, none was there: nobody is out of reach in a lab.
+            # Every server in a lab is reachable, so no response means that no server was running.
             lines = {db.value: [one.servers for one in line] for db, line in recording.margins.items() if line}
             lowest = {name: min(-1 if one is None else one for one in line) for name, line in lines.items()}
             return Judged(end, history, recording, lowest)
 
 
 def is_disorder(violation: str) -> bool:
-    """Whether it is only about the order in which a cluster is left."""
+    """Return whether the violated invariant concerns only the tidiness of the cluster (``Grade.ORDER``)."""
     return any(violation.startswith(f"{one.id}:") and Grade.ORDER in (one.grade, one.end_grade) for one in CATALOGUE)

@@ -1,4 +1,4 @@
-"""What became of a practice: a few lines for the terminal, and the page of ``apply --report``."""
+"""Report the result of a practice session as terminal output or as an HTML page like that of ``apply --report``."""
 
 from __future__ import annotations
 
@@ -19,10 +19,10 @@ from harness.report.wording import margin
 from harness.util.quoting import clean
 
 STALL = 10.0
-"""Cluster seconds without a write from which on it is said when, and what was typed before."""
+"""The threshold in cluster seconds for reporting a write stall, with its start time and the preceding command."""
 
 LONGEST = 100
-"""Characters of a command that are shown where it is only named."""
+"""The maximum length of an abbreviated command, in characters."""
 
 _READS = re.compile(
     r"kubectl ((-[^\s=]+=\S*|-[^\s=]+ \S+) )*"
@@ -33,14 +33,14 @@ _READS = re.compile(
 
 
 class Line(NamedTuple):
-    """Something that was done, at ``at`` cluster seconds."""
+    """A command or request and its time ``at``, in cluster seconds."""
 
     at: float
     text: str
 
     @property
     def reads(self) -> bool:
-        """Whether it only looks, as far as its words tell."""
+        """Whether the command appears to be read-only, based on its text."""
         return _READS.search(self.text) is not None
 
 
@@ -54,19 +54,19 @@ def line(at: float, words: Sequence[str]) -> Line:
 
 
 def by_programs(asked: Sequence[Asked]) -> list[Line]:
-    """The changes that were asked for by controllers and other programs, kubectl apart."""
+    """Return the changes requested by controllers and other clients, excluding kubectl."""
     return [Line(one.at, f"{one.what} by {one.by}") for one in asked if one.number and not one.by.startswith("kubectl")]
 
 
 def lines(judged: Judged, typed: Sequence[Line], asked: Sequence[Line] = ()) -> list[str]:
-    """The verdict, as the last thing on the screen. ``asked``: changes of :func:`by_programs`."""
+    """Return the summary to print at the end of a session. ``asked`` is the result of :func:`by_programs`."""
     seconds = judged.history.stopped - judged.history.started
     causes = [(one, "typed") for one in typed if not one.reads]
     changes = f", {len(asked)} change{'s' * (len(asked) > 1)} by programs" if asked else ""
     count = f"{len(typed)} command{'s' * (len(typed) != 1)} typed, {len(causes)} of which may change something"
     found = [f"{judged.recording.verdict}: {count}{changes}; {seconds:.0f} cluster seconds"]
     causes += [(one, "asked") for one in asked]
-    for database in DATABASES:  # when nobody could write, and the last change of a person or a program before that
+    for database in DATABASES:  # Report each write stall with the last change that preceded it.
         for began, ended in judged.history.stalls(database, STALL):
             last = max((cause for cause in causes if cause[0].at <= began + 1), default=None)
             cause = f"; {last[1]} before: {short(last[0].text)}" if last is not None else ""
@@ -78,7 +78,7 @@ def lines(judged: Judged, typed: Sequence[Line], asked: Sequence[Line] = ()) -> 
 
 
 def page(judged: Judged, typed: Sequence[Line], where: str, command: str) -> Page:
-    """``command`` is what opened the lab."""
+    """Build the HTML report. ``command`` is the command that started the lab."""
     changes = [one for one in typed if not one.reads]
     ends = [*(one.at for one in changes[1:]), judged.recording.ended]
     steps = tuple(

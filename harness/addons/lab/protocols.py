@@ -1,6 +1,6 @@
-"""What the API of a lab asks of the cluster behind it.
+"""The interfaces that the lab's API server requires from its backend.
 
-Kubernetes' objects are modelled in every lab. What runs on the nodes, and the files there, may be real.
+Kubernetes objects are always simulated. The processes and files on the nodes may be real.
 """
 
 from __future__ import annotations
@@ -17,11 +17,11 @@ from harness.executor import LabExecutor
 from harness.executors.base_runtime import BaseRuntime
 
 Sleep = Callable[[float], Awaitable[None]]
-"""Lets cluster seconds pass."""
+"""An async function that waits for the given number of cluster seconds."""
 
 
 class LabCluster(LabExecutor, Protocol):
-    """A cluster with a modelled Kubernetes."""
+    """A cluster with a simulated Kubernetes."""
 
     spec: ClusterSpec
     kube: Cluster
@@ -30,17 +30,17 @@ class LabCluster(LabExecutor, Protocol):
     def machines(self) -> BaseRuntime[Any, Any]: ...
 
     def guard(self) -> AbstractContextManager[object]:
-        """Held while ``kube`` is read or changed."""
+        """Return the context manager to hold while reading or changing ``kube``."""
 
 
 class Nodes(Protocol):
-    """The nodes on which commands are typed."""
+    """The nodes on which commands run."""
 
     def files(self, node: str) -> Tree:
-        """What lies on the node."""
+        """Return the file tree of a node."""
 
     def new_files(self) -> Tree:
-        """The files of a container that has just begun."""
+        """Return the initial file tree of a new container."""
 
     def programs(self, node: str, sleep: Sleep) -> dict[str, Program]:
-        """Those of OVN and OVS, as they answer on the node."""
+        """Return the OVN and OVS programs of a node, by name."""

@@ -1,4 +1,4 @@
-"""Where a lab that runs can be found: a folder for each, named by its process; and the programs in it."""
+"""The state directories of running labs, each named after its process ID, and the programs installed in them."""
 
 from __future__ import annotations
 
@@ -11,37 +11,37 @@ import platformdirs
 
 HOST = "127.0.0.1"
 KUBECONFIG, TYPED, ABOUT = "kubeconfig", "typed", "lab.json"
-"""Files in the folder: the kubeconfig, what was typed, and that the lab is ready."""
+"""Files in a state directory: the kubeconfig, the command log, and a marker that the lab is ready."""
 
 PLUGIN = "kubectl-ko"
-"""Kube-OVN's plugin, of which a lab has a small one for those who have not installed it."""
+"""Kube-OVN's kubectl plugin. The lab provides a minimal version if it is not installed."""
 MODULE = "programs.py"
 
 
 def folders() -> Path:
-    """Where the folders of all labs of this user are."""
+    """Return the parent of the current user's lab state directories."""
     return platformdirs.user_state_path("ovnswap") / "labs"
 
 
 def python() -> str:
-    """The interpreter without its virtual environment."""
+    """Return the path of the base Python interpreter, outside any virtual environment."""
     return str(Path(sys.base_prefix, "bin", "python3"))
 
 
 def own(name: str) -> str:
-    """A file that a lab puts into such a folder."""
+    """Return the contents of a bundled file that the lab installs in its state directory."""
     room, folder = ("addons.lab", "programs") if name in ("helm", PLUGIN) else ("addons.lab.sandbox", "inside")
     return resources.files(f"harness.{room}").joinpath(folder, name).read_text(encoding="utf-8")
 
 
 def launcher(function: str, place: str) -> str:
-    """A program that calls a function of :data:`MODULE`, which is in the directory ``place``."""
+    """Return a script that imports :data:`MODULE` from the directory ``place`` and calls ``function``."""
     start = f"#!{python()} -IS\nimport sys\nsys.path.insert(0, {place!r})\nimport programs\n"
     return f"{start}programs.{function}()\n"
 
 
 def install(programs: Mapping[str, str], folder: Path) -> None:
-    """Write them there, by name."""
+    """Write each program to ``folder`` as an executable file."""
     for name, text in programs.items():
         (folder / name).write_text(text, encoding="utf-8")
         (folder / name).chmod(0o755)

@@ -1,4 +1,4 @@
-"""What surrounds somebody who works in a lab: a folder with its kubeconfig, and programs that go to it."""
+"""Set up the user's environment for a lab: a directory with a kubeconfig and wrapper programs."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ WRAPPED = ("kubectl", "ssh", "sleep")
 
 
 class Typed(NamedTuple):
-    """A command that somebody typed: seconds since 1970, and its words."""
+    """A command that the user ran: its time in seconds since the epoch, and its arguments."""
 
     at: float
     words: tuple[str, ...]
@@ -26,7 +26,7 @@ class Typed(NamedTuple):
 
 @contextmanager
 def folder(server: ApiServer) -> Iterator[Path]:
-    """The lab's own, which only its owner can read; it is removed in the end."""
+    """Create the lab's state directory, accessible only to its owner, and remove it on exit."""
     path = folders() / str(os.getpid())
     shutil.rmtree(path, ignore_errors=True)
     try:
@@ -50,11 +50,11 @@ def folder(server: ApiServer) -> Iterator[Path]:
 
 
 def environment(path: Path, speed: float, given: Mapping[str, str]) -> dict[str, str]:
-    """The variables ``given``, with which kubectl, ssh and sleep go to the lab."""
+    """Return a copy of the environment ``given`` in which kubectl, ssh and sleep use the lab."""
     found = dict(given)
     found |= {
         "KUBECONFIG": str(path / KUBECONFIG),
-        "KUBECTL_REMOTE_COMMAND_WEBSOCKETS": "true",  # releases before 1.31 ask for it
+        "KUBECTL_REMOTE_COMMAND_WEBSOCKETS": "true",  # kubectl before 1.31 needs this to use WebSockets.
         "NO_PROXY": ",".join(filter(None, (given.get("NO_PROXY"), "127.0.0.1"))),
         "OVNSWAP_LAB": str(path),
         "OVNSWAP_LAB_KUBECTL": shutil.which("kubectl") or "kubectl",
@@ -66,7 +66,7 @@ def environment(path: Path, speed: float, given: Mapping[str, str]) -> dict[str,
 
 
 def typed(path: Path) -> list[Typed]:
-    """What was typed there so far, in order. Commands without kubectl and ssh are not noted."""
+    """Return the logged commands in order. Only kubectl and ssh commands are logged."""
     words = iter((path / TYPED).read_bytes().decode(errors="replace").split("\0")[:-1])
     found = []
     for at in words:

@@ -1,4 +1,4 @@
-"""Objects that follow from those of the modelled Kubernetes, and are made when somebody looks."""
+"""Generate API objects on demand from the state of the simulated Kubernetes."""
 
 from __future__ import annotations
 
@@ -13,15 +13,15 @@ LAST_APPLIED = "kubectl.kubernetes.io/last-applied-configuration"
 
 
 class Manifests:
-    """Each method gives all objects of a kind."""
+    """A generator of derived objects. Each public method yields all objects of one kind."""
 
     def __init__(self, cluster: Cluster, times: Times) -> None:
         self._kube = cluster
         self._times = times
         self._history: dict[str, dict[str, tuple[float, Object]]] = {}
-        """Templates that DaemonSets have had, by hash, and since when; oldest first."""
+        """For each DaemonSet, its templates by hash with the time they were first seen, oldest first."""
         self._notes: dict[str, Object] = {}
-        """The annotations that the Deployment of each ReplicaSet had when that was its newest one."""
+        """For each ReplicaSet, the annotations that its Deployment had when the ReplicaSet was the current one."""
 
     def _meta(self, kind: str, name: str, created: float, labels: Mapping[str, str] | None = None) -> Object:
         namespace, short = self._kube.place(name)
@@ -63,7 +63,10 @@ class Manifests:
             }
 
     def revisions(self) -> Iterator[Object]:
-        """What ``rollout history`` and ``rollout undo`` of DaemonSets read. A template that is back is the newest."""
+        """Yield the ControllerRevisions that ``rollout history`` and ``rollout undo`` read for DaemonSets.
+
+        A restored template becomes the newest revision.
+        """
         for one in self._kube.daemonsets.values():
             known = self._history.setdefault(one.uid, {})
             if not known or [*known][-1] != one.template_hash:
@@ -81,18 +84,18 @@ class Manifests:
                 }
 
     def everywhere(self, kind: str, name: str, **rest: Object) -> Iterator[Object]:
-        """An object that a controller puts into each namespace."""
+        """Yield one object per namespace, as a controller would create them. Skip terminating namespaces."""
         for one in self._kube.store.list("Namespace"):
             if "deletionTimestamp" not in (meta := one["metadata"]):
                 made = self._meta(kind, f"{meta['name']}/{name}", moment(meta["creationTimestamp"]))
                 yield {"apiVersion": "v1", "kind": kind, "metadata": made, **rest}
 
     def leases(self) -> Iterator[Object]:
-        """Kubelets renew theirs every ten seconds."""
+        """Yield the node Leases, which kubelets renew every ten seconds."""
         for one in self._kube.nodes.values():
             meta = self._meta("Lease", one.name, 0.0) | {"namespace": "kube-node-lease"}
             renewed = self._kube.now() // 10 * 10
-            if not one.alive:  # 40 s before it ceased to be Ready
+            if not one.alive:  # The last renewal was 40 s before the node stopped being Ready.
                 renewed = max(moment(one.item["status"]["conditions"][-1]["lastTransitionTime"]) - 40.0, 0.0)
             when = self._times.stamp(renewed).replace("Z", ".000000Z")
             spec = {"holderIdentity": one.name, "leaseDurationSeconds": 40, "renewTime": when}

@@ -1,4 +1,4 @@
-"""What happened in the simulated Kubernetes, as the Event objects of its controllers and kubelets."""
+"""Convert the trace of the simulated Kubernetes to the Event objects that controllers and kubelets would create."""
 
 from __future__ import annotations
 
@@ -10,11 +10,11 @@ from fake_kube.cluster import Cluster
 from fake_kube.objects import Object, stamp, uid
 
 KEPT = 500
-"""So many of the newest are kept."""
+"""The maximum number of Events to keep. The oldest are dropped first."""
 
 
 class Told(NamedTuple):
-    """An event as Kubernetes words it. ``about`` is (kind, name)."""
+    """An event with its Kubernetes reason and message. ``about`` is the kind and name of the involved object."""
 
     about: tuple[str, str]
     reason: str
@@ -24,7 +24,7 @@ class Told(NamedTuple):
 
 
 class Events:
-    """Follows the trace of ``cluster``; what is told again counts up, as it does there."""
+    """The Events for the trace of ``cluster``. As in Kubernetes, a repeated event increments ``count``."""
 
     def __init__(self, cluster: Cluster) -> None:
         self._cluster = cluster
@@ -32,7 +32,7 @@ class Events:
         self._found: dict[Told, Object] = {}
 
     def objects(self) -> list[Object]:
-        """Oldest first, as they are now."""
+        """Process new trace entries and return the current Events, oldest first."""
         for event in self._cluster.events[self._read :]:
             told = self._told(event)
             if told is not None:
@@ -44,7 +44,7 @@ class Events:
         return list(self._found.values())
 
     def _new(self, told: Told, at: float) -> Object:
-        """The object before it has counted anything. If what it is about is gone, the name stands for its uid."""
+        """Create an Event with a count of 0. If the involved object no longer exists, use its name as the UID."""
         (kind, known), cluster = told.about, self._cluster
         where, name = ("default", known) if kind == "Node" else cluster.place(known)
         about = {"apiVersion": "apps/v1" if kind in _APPS else "v1", "kind": kind, "name": name, "uid": known}
@@ -76,7 +76,7 @@ class Events:
         pod = "Pod", first.removesuffix(":")
         match event.kind:
             case "Created":
-                owner = first.rpartition("-")[0]  # of a pod that is gone
+                owner = first.rpartition("-")[0]  # Infer the owner from the name in case the pod was deleted.
                 kind = "DaemonSet" if owner in self._cluster.daemonsets else "ReplicaSet"
                 if (known := self._cluster.pods.get(first)) is not None:
                     kind, owner = known.owner_kind, known.owner
@@ -113,4 +113,4 @@ _OF_PODS = {
     "NotReady": ("Unhealthy", "Readiness probe failed", True),
     "NodeAffinity": ("NodeAffinity", "", True),
 }
-"""Event of the simulation -> reason, message ("": its own), whether it is a warning."""
+"""The reason, message and warning flag for each simulated pod event. An empty message selects the event's own text."""

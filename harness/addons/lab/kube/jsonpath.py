@@ -1,4 +1,4 @@
-"""The part of kubectl's jsonpath that people and ovnswap use: ``{.items[*].a.b}``, filters, ranges and text."""
+"""The subset of kubectl's JSONPath that users and ovnswap need: ``{.items[*].a.b}``, filters, ranges and literals."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ _STEP = re.compile(
 
 
 def find(template: str, data: Any) -> str:
-    """What the template makes of the object. Raises LookupError for an array index that is not there."""
+    """Render a template with ``data``. Raise LookupError for an out-of-range index or an unsupported expression."""
     out, at = [], 0
     while found := _BLOCK.search(template, at):
         out.append(template[at : found.start()])

@@ -1,5 +1,4 @@
-"""All objects of the API server, as clients see them: with the times of people, and with those objects that follow from
-others and are made when somebody looks."""
+"""The client view of the API server's objects, including wall-clock timestamps and objects derived on demand."""
 
 from __future__ import annotations
 
@@ -26,17 +25,21 @@ _TIMES = (
     *("completionTime", "lastTransitionTime", "lastUpdateTime", "startTime", "startedAt", "time"),
 )
 _WITH_HISTORY = (resources.REPLICASETS, resources.REVISIONS)
-"""These keep earlier templates of workloads, so they are made after each change, whether anybody looks or not."""
+"""Resources that store earlier workload templates. They are regenerated after every change, so no revision is missed.
+"""
 _MICROSECONDS = len("2026-01-01T00:00:00.000000Z")
-"""So long are times of the cluster's clock. Clients write others into these fields."""
+"""The length of a timestamp from the cluster's clock, which distinguishes it from timestamps that clients write."""
 
 
 class Objects:
-    """``changed`` is set, and replaced, when something is new. ``watched`` has the kind of objects that each watcher
-    wants to see, and ``news`` counts the changes of these. While it is ``silent``, watchers are told nothing."""
+    """The object store as clients see it, with change notification for watches.
+
+    The ``changed`` event is set and replaced whenever the store changes. ``watched`` holds the resource of each open
+    watch, and ``news`` counts the changes to those resources. Watches receive no events while ``silent`` is set.
+    """
 
     def __init__(self, cluster: LabCluster, times: Times, authority: str = "") -> None:
-        """``authority``: the certificate by which pods know the API server."""
+        """Populate the store. ``authority`` is the CA certificate with which pods verify the API server."""
         self.times = times
         self.release = cluster.spec.versions.kubernetes
         self.watched: list[Resource] = []
@@ -74,7 +77,7 @@ class Objects:
         }
         self._kept: dict[Resource, dict[Key, Object]] = {resource: {} for resource in self._made}
         self._stay = [key_of(item) for item in self._store.list(resources.NAMESPACES.kind)]
-        """What a lab can't be without."""
+        """The initial namespaces, which cannot be deleted."""
         times.passed.append(lambda: self.refresh(self.watched) if self.watched else None)
         self.refresh(_WITH_HISTORY)
 
@@ -84,7 +87,7 @@ class Objects:
 
     @property
     def resources(self) -> Collection[Resource]:
-        """All that there are now, also those that somebody has defined."""
+        """All resources that are currently served, including custom resources."""
         definitions = self._store.list(resources.DEFINITIONS.kind)
         versions = [(one, version) for one in definitions for version in one["spec"]["versions"]]
         others = [
@@ -92,14 +95,15 @@ class Objects:
         ]
         return [*self._store.resources.values(), resources.NEWER_EVENTS, *others]
 
-    # -- looking --------------------------------------------------------------------------------------------------
+    # -- reads --------------------------------------------------------------------------------------------------------
 
     def refresh(self, only: Collection[Resource] = ()) -> None:
-        """See what has changed since the last look, be it ``only`` in objects of these kinds."""
+        """Update the derived objects and notify watches of changes. ``only`` limits which kinds are regenerated."""
         for resource, make in self._made.items():
             if only and all(one.kind != resource.kind for one in only):
                 continue
-            # Only what looks otherwise than at the last look is put there: clients may have such objects, too.
+            # Store only objects that changed since the last refresh, because clients may also write objects of these
+            # kinds.
             known, made = self._kept[resource], {key_of(item): item for item in make()}
             self._kept[resource] = made
             for key, item in made.items():
@@ -123,12 +127,12 @@ class Objects:
             self._wake()
 
     def _wake(self) -> None:
-        """All who wait for changes."""
+        """Wake all tasks that are waiting for changes."""
         self.changed.set()
-        self.changed = asyncio.Event()  # the old one stays set for whoever is just beginning to wait
+        self.changed = asyncio.Event()  # The old event stays set for tasks that are about to wait on it.
 
     def fall_silent(self, seconds: float) -> None:
-        """Hold all events back for so long, as an API server does whose watch cache lags behind etcd."""
+        """Delay all watch events for ``seconds``, like an API server whose watch cache lags behind etcd."""
         self.silent = True
         self._kube.clock.call_later(seconds, self._catch_up)
 
@@ -138,7 +142,7 @@ class Objects:
         self._wake()
 
     def shown(self, item: Object) -> Object:
-        """An object of the store with the times of people."""
+        """Return a stored object with its timestamps converted to wall-clock time."""
         key = key_of(item)
         known = self._shown.get(key)
         if known is None or known[0] is not item:
@@ -158,7 +162,10 @@ class Objects:
         return part
 
     def listed(self, resource: Resource, namespace: str, version: int = 0) -> list[Object]:
-        """In the order of namespaces and names; ``namespace`` "": all of them. ``version``: as they were then."""
+        """List objects, sorted by namespace and name.
+
+        An empty ``namespace`` selects all namespaces. A nonzero ``version`` selects the state at that resource version.
+        """
         if 0 < version < self.version:
             return [
                 self.shown(one) for key, one in sorted(self.at(resource, version).items()) if namespace in ("", key[1])
@@ -166,14 +173,14 @@ class Objects:
         return [*map(self.shown, sorted(self._store.list(resource.kind, namespace), key=key_of))]
 
     def since(self, version: int) -> list[Change]:
-        """The changes after ``version``. Raises :class:`Refusal` if they are not remembered."""
+        """Return the changes after ``version``. Raise :class:`Refusal` (410) if that version has expired."""
         log = self._store.log
         if len(log) == log.maxlen and version < log[0].version - 1:
             raise Refusal(410, "Expired", f"too old resource version: {version} ({log[0].version})")
         return self._store.since(version)
 
     def at(self, resource: Resource, version: int) -> dict[Key, Object]:
-        """The objects as they were at a version that is still remembered."""
+        """Return the objects as of a resource version that has not expired."""
         found = {key_of(item): item for item in self._store.list(resource.kind)}
         for change in reversed([one for one in self.since(version) if one.item["kind"] == resource.kind]):
             if change.before is None:
@@ -183,17 +190,17 @@ class Objects:
         return found
 
     def get(self, resource: Resource, namespace: str, name: str) -> Object:
-        """Raises :class:`Refusal`: 404."""
+        """Return an object. Raise :class:`Refusal` (404) if it is not found."""
         return self.shown(self._store.get(resource.kind, namespace, name))
 
     def definition(self, resource: Resource) -> Object | None:
-        """The version of the CustomResourceDefinition that defines ``resource``; None for Kubernetes' own."""
+        """Return the CustomResourceDefinition's version entry for ``resource``, or None for a built-in resource."""
         found = self._store.find(resources.DEFINITIONS.kind, "", resource.full_name)
         return found and next(one for one in found["spec"]["versions"] if one["name"] == resource.version)
 
-    # -- changing -------------------------------------------------------------------------------------------------
-    # Each wakes who waits, and raises Refusal. ``namespace`` is "" for objects that are in none; ``how`` is as in
-    # :class:`fake_kube.store.Store`.
+    # -- writes -------------------------------------------------------------------------------------------------------
+    # Each method notifies watches, and raises Refusal on failure. ``namespace`` is "" for cluster-scoped objects.
+    # ``how`` holds the options of :class:`fake_kube.store.Store`.
 
     def create(self, resource: Resource, namespace: str, item: Object, manager: str = "", **how: Any) -> Object:
         item = network.allocated(self._kube, item, {}) if resource is resources.SERVICES else item
@@ -202,23 +209,26 @@ class Objects:
     def change(
         self, resource: Resource, namespace: str, name: str, new: Object, manager: str = "", **how: Any
     ) -> Object:
-        """Put ``new``, or only its status, in the object's place. With a version it must be that of the object."""
+        """Replace an object, or only its status, with ``new``. A resourceVersion in ``new`` must be the current one."""
         if resource is resources.SERVICES:
             new = network.allocated(self._kube, new, self._store.get(resource.kind, namespace, name))
         return self._changed(self._store.replace(resource.kind, namespace, name, new, manager=manager, **how), **how)
 
     def delete(self, resource: Resource, namespace: str, name: str, *, evicts: bool = False, **how: Any) -> Object:
-        """The object as it was, or as it is while it goes. ``evicts``: a pod, if its budget allows that."""
+        """Delete an object and return its last state, or its current state if it is still terminating.
+
+        If ``evicts`` is set, evict the pod instead, subject to its PodDisruptionBudget.
+        """
         if (resource.kind, namespace, name) in self._stay:
             raise answers.forbidden(resource, name, "this namespace may not be deleted")
         if resource is not resources.PODS:
-            self.refresh()  # what it owns
+            self.refresh()  # Garbage collection needs the current dependents.
         delete = self._kube.evict if evicts else partial(self._store.delete, resource.kind)
         return self._changed(delete(namespace, name, **how), dry=True)
 
     def _changed(self, item: Object, *, dry: bool = False, **_how: Any) -> Object:
         if not dry and "ownerReferences" in item["metadata"] and item["kind"] != "Pod":
-            self.refresh()  # its owners
+            self.refresh()  # Garbage collection needs the current owners.
             self._store.collect(item)
         self.refresh([*_WITH_HISTORY, *self.watched])
         return self.shown(item)

@@ -1,4 +1,4 @@
-"""Requests for objects: reading, writing, watching, in the forms that clients ask for."""
+"""Handle read, write and watch requests for API objects, in the response format that the client requests."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ APPLY, POINTERS = "application/apply-patch+yaml", "application/json-patch+json"
 TABLE, METADATA = "as=Table", "as=PartialObjectMetadata"
 BOOKMARK = "k8s.io/initial-events-end"
 WATCH_LASTS = 3600.0
-"""Seconds for which a watch stays open if the client does not say."""
+"""The default timeout of a watch, in seconds."""
 
 
 FIELDS = {
@@ -48,14 +48,19 @@ FIELDS = {
     "Secret": ("type",),
     "Service": ("spec.clusterIP", "spec.type"),
 }
-"""By which objects can be chosen, besides their name and namespace (Kubernetes' docs, "Field Selectors")."""
+"""The selectable fields of each kind, in addition to name and namespace (Kubernetes documentation, "Field Selectors").
+"""
 OPTIONS = {"dryRun": ["All"], "fieldValidation": ["Ignore", "Strict", "Warn"], "propagationPolicy": [*POLICIES]}
 _RETURNED = ("PersistentVolume", "PersistentVolumeClaim", "Pod", "Service", "ServiceAccount", "StorageClass")
-"""Kinds whose objects are the answer to their deletion; for others it is a Status."""
+"""Kinds for which a delete request returns the object. Other kinds return a Status."""
 
 
 class Target(NamedTuple):
-    """What a URL names. ``namespace`` "" is all of them, ``name`` "" the whole list, ``part`` a subresource."""
+    """The target of a request URL.
+
+    An empty ``namespace`` selects all namespaces, and an empty ``name`` selects the collection. ``part`` is the
+    subresource.
+    """
 
     resource: Resource
     namespace: str
@@ -69,7 +74,7 @@ class Target(NamedTuple):
 
 
 def target(path: str, known: Collection[Resource] = resources.RESOURCES) -> Target:
-    """Read a URL below /api and /apis. Raises :class:`Refusal`: 404, as for a resource that no server has."""
+    """Parse a path under /api or /apis. Raise :class:`Refusal` for an unknown resource (404) or subresource."""
     words = [word for word in path.split("/") if word]
     group, version, rest = ("", words[1], words[2:]) if words[0] == "api" else (words[1], words[2], words[3:])
     namespace = ""
@@ -97,11 +102,11 @@ def _check_options(kind: str, options: Mapping[str, Any]) -> None:
 
 
 def decoded(text: bytes) -> Any:
-    """JSON or YAML. Raises ValueError."""
+    """Parse JSON or YAML. Raise ValueError if the text is invalid."""
     try:
         return json.loads(text)
     except ValueError:
-        import yaml  # takes long to load, and few clients send it
+        import yaml  # Import lazily, because it is slow to load and few clients send YAML.
 
         try:
             return json.loads(json.dumps(yaml.safe_load(text), default=lambda time: time.isoformat()))
@@ -111,20 +116,20 @@ def decoded(text: bytes) -> Any:
 
 @dataclass(frozen=True, slots=True)
 class Wanted:
-    """How a client wants its answer, and of which objects."""
+    """The options of a request, including its response format and selectors."""
 
     query: Mapping[str, str]
     accept: str
     agent: str
     chosen: Callable[[Object], bool]
     admit: Callable[[Object], None] = lambda _item: None
-    """Raises :class:`Refusal` if this client may not write that object."""
+    """An admission check that raises :class:`Refusal` if the client may not write the object."""
     warnings: list[str] = field(default_factory=list)
-    """What the answer is to warn of."""
+    """The warnings to include in the response."""
 
     @staticmethod
     def of(query: Mapping[str, str], accept: str, agent: str) -> Wanted:
-        """Raises :class:`Refusal` for a selector or another parameter that can't be read."""
+        """Parse the request options. Raise :class:`Refusal` for an invalid selector or parameter."""
         for name in ("gracePeriodSeconds", "limit", "timeoutSeconds"):
             if not re.fullmatch(r"-?\d*", query.get(name, "")):
                 raise answers.bad(f'strconv.ParseInt: parsing "{query[name]}": invalid syntax')
@@ -140,7 +145,7 @@ class Wanted:
 
     @property
     def manager(self) -> str:
-        """Who changes something, as the object will say."""
+        """The field manager that is recorded for a change."""
         return self.query.get("fieldManager") or self.agent
 
     @property
@@ -153,15 +158,18 @@ class Wanted:
 
 @dataclass(frozen=True, slots=True)
 class Asked:
-    """A request that changed something, or ran a command. ``at``: cluster seconds; ``by``: kubectl's own word for the
-    command, or the client's name; ``typed``: what a script called for it, and ``lines`` where, the innermost first,
-    each in the one of ``files`` at its place; without these in the script itself."""
+    """A log entry for a request that changed the cluster or ran a command.
+
+    ``at`` is the time in cluster seconds. ``by`` is the kubectl subcommand or the client's name. ``typed`` is the
+    script command that caused the request. ``lines`` is its call stack, innermost first, and ``files`` holds the file
+    of each line. If ``files`` is empty, the lines are in the main script.
+    """
 
     at: float
     what: str
     by: str
     number: int = 0
-    """Which change it is, from 1; 0 for a command that only looks."""
+    """The sequence number of the change, starting at 1, or 0 for a read-only command."""
     typed: str = ""
     lines: tuple[int, ...] = ()
     files: tuple[str, ...] = ()
@@ -176,12 +184,12 @@ class Asked:
 
 
 class Requests:
-    """Carries out requests on ``objects``."""
+    """The request handlers for ``objects``."""
 
     def __init__(self, objects: Objects) -> None:
         self._objects = objects
 
-    # -- answers in the form that is asked for ----------------------------------------------------------------------
+    # -- response formats ---------------------------------------------------------------------------------------------
 
     def one(self, resource: Resource, item: Object, wanted: Wanted) -> Object:
         if TABLE in wanted.accept:
@@ -189,7 +197,7 @@ class Requests:
         return tables.metadata(item) if METADATA in wanted.accept else resource.shown(item)
 
     def unknown_field(self, resource: Resource, query: Mapping[str, str]) -> str:
-        """The first field of the selector by which such objects can't be chosen; "" if there is none."""
+        """Return the first unsupported field in the field selector, or "" if all fields are supported."""
         own = [one["jsonPath"][1:] for one in (self._objects.definition(resource) or {}).get("selectableFields", ())]
         known = ("metadata.name", "metadata.namespace", *FIELDS.get(resource.kind, own))
         named = re.findall(r"(?:^|,)([^,!=]+)", query.get("fieldSelector", ""))
@@ -205,7 +213,7 @@ class Requests:
         return tables.table(columns, items, now, version=version, whole=whole)
 
     def listed(self, about: Target, wanted: Wanted) -> Object:
-        """All objects, or a page of them. All pages show the objects as they were at the first one."""
+        """List all objects or one page of them. Every page uses the resource version of the first page."""
         query, version = wanted.query, self._objects.version
         asked = query.get("resourceVersion") or "0"
         if int(asked) > version:
@@ -269,7 +277,7 @@ class Requests:
     def patch(self, about: Target, kind: str, text: bytes, wanted: Wanted) -> Object:
         kinds = [POINTERS, *patches.KINDS, APPLY]
         if self._objects.definition(about.resource) is not None and about.part != "scale":
-            kinds.remove(patches.STRATEGIC)  # it needs types that only Kubernetes' own objects have
+            kinds.remove(patches.STRATEGIC)  # Strategic merge patches need built-in types.
         if kind not in kinds:
             said = (
                 f"the body of the request was in an unknown format - accepted media types include: {', '.join(kinds)}"
@@ -299,7 +307,7 @@ class Requests:
         return self._change(about, old, new, wanted, patched=True)
 
     def _apply(self, about: Target, config: Object, wanted: Wanted) -> Object:
-        """A server-side apply."""
+        """Perform a server-side apply."""
         if not config.get("kind") or not config.get("apiVersion"):
             raise answers.bad(f"invalid object type: /{config.get('apiVersion', '')}, Kind={config.get('kind', '')}")
         config = {**config, "metadata": {"name": about.name} | _part(config, "metadata")}
@@ -321,7 +329,7 @@ class Requests:
         return about.resource.shown(found)
 
     def _read(self, about: Target, item: Object, old: Object | None, wanted: Wanted, **how: bool) -> Object:
-        """As the server keeps it. Raises :class:`Refusal`."""
+        """Validate, default and admit an object, and return the result. Raise :class:`Refusal` if it is rejected."""
         ways = {"Warn": wanted.warnings.append, "Ignore": lambda _said: None, "Strict": None}
         unknown, version = ways[wanted.query.get("fieldValidation") or "Warn"], self._objects.definition(about.resource)
         found = schemas.read(self._objects.release, about.resource, item, old, version=version, unknown=unknown, **how)
@@ -329,7 +337,7 @@ class Requests:
         return found
 
     def delete(self, about: Target, body: Any, wanted: Wanted) -> Object:
-        """One object, or all that are chosen. ``body`` has DeleteOptions, or is an Eviction with them."""
+        """Delete one object or all selected objects. ``body`` is a DeleteOptions object or an Eviction."""
         evicts, resource = about.part == "eviction", about.resource
         options = {**wanted.query, **(_part(body, "deleteOptions") if evicts else body or {})}
         _check_options("Delete", options)
@@ -345,7 +353,7 @@ class Requests:
             items = [*filter(wanted.chosen, self._objects.listed(resource, about.namespace))]
         for number, item in enumerate(items):
             _check_same(resource, item, _part(options, "preconditions"))
-            if self.exists(Target(resource, *key_of(item)[1:], "")):  # not gone with one before it
+            if self.exists(Target(resource, *key_of(item)[1:], "")):  # It may have been deleted with an earlier item.
                 items[number] = self._objects.delete(resource, *key_of(item)[1:], evicts=evicts, policy=policy, **how)
         if not about.name:
             return self._list(resource, items, wanted)
@@ -357,7 +365,7 @@ class Requests:
         return done | {"details": answers.about(resource, about.name) | {"uid": meta["uid"]}}
 
     def scale(self, about: Target, change: Callable[[Object], Object] | None, wanted: Wanted) -> Object:
-        """The subresource of that name; ``change`` makes the new one of the old one."""
+        """Read or update the scale subresource. ``change`` computes the new Scale from the current one."""
         item = self._objects.get(about.resource, about.namespace, about.name)
         paths = (self._objects.definition(about.resource) or {}).get("subresources", {}).get("scale", {})
         if change is not None:
@@ -376,7 +384,10 @@ class Requests:
     # -- watching ---------------------------------------------------------------------------------------------------
 
     async def watch(self, about: Target, wanted: Wanted) -> AsyncIterator[Object]:
-        """Events from a version on; without one, or if it is asked for, all that is there first."""
+        """Yield the watch events after the requested resource version.
+
+        Start with all existing objects if no version is given or ``sendInitialEvents`` is set.
+        """
         try:
             async for event in self._watched(about, wanted):
                 yield event
@@ -402,7 +413,8 @@ class Requests:
             seen = {key for key, item in there if _covers(about, key) and wanted.chosen(item)}
         ends = asyncio.get_running_loop().time() + float(wanted.query.get("timeoutSeconds") or WATCH_LASTS)
         while (left := ends - asyncio.get_running_loop().time()) > 0:
-            while not self._objects.silent and (new := self._objects.since(at)):  # more may come while these are sent
+            # More changes may arrive while these are sent.
+            while not self._objects.silent and (new := self._objects.since(at)):
                 for change in new:
                     at = change.version
                     event = self._seen(change, about, wanted, seen)
@@ -414,7 +426,7 @@ class Requests:
                 return
 
     def _seen(self, change: Change, about: Target, wanted: Wanted, seen: set[Key]) -> Object | None:
-        """A change as whoever chooses objects sees it: what is not chosen any more is gone."""
+        """Convert a change to a watch event, if any. An object that stops matching the selectors is DELETED."""
         key = key_of(change.item)
         if not _covers(about, key):
             return None
@@ -437,7 +449,10 @@ def _covers(about: Target, key: Key) -> bool:
 
 
 def _part(body: Object, name: str) -> Object:
-    """An object in a body that no schema is read for; {} if it is left out. Raises :class:`Refusal`."""
+    """Return a nested object from a body that has no schema validation, or {} if it is absent.
+
+    Raise :class:`Refusal` if the value is not an object.
+    """
     found = body.get(name) or {}
     if not isinstance(found, dict):
         raise answers.bad(f"json: cannot unmarshal {json.dumps(found)} into Go struct field {name} of type object")
@@ -445,7 +460,7 @@ def _part(body: Object, name: str) -> Object:
 
 
 def _meta(about: Target, body: Any) -> Object:
-    """The metadata of an object that a client has sent. Raises :class:`Refusal` if the URL is about another one."""
+    """Return the metadata of a request body. Raise :class:`Refusal` if the body does not match the URL."""
     meta, resource = (body.get("metadata") or {}) if isinstance(body, dict) else None, about.resource
     if not isinstance(meta, dict):
         raise answers.bad(f"the object provided is unrecognized (must be of type {resource.kind})")
@@ -464,7 +479,7 @@ def _meta(about: Target, body: Any) -> Object:
 
 
 def _check_same(resource: Resource, item: Object, wanted: Object) -> None:
-    """Raises :class:`Refusal` if ``item`` is not the object, or the version of it, that is meant."""
+    """Raise :class:`Refusal` if ``item`` does not match the UID and resourceVersion preconditions in ``wanted``."""
     meta = item["metadata"]
     for key, name in (("uid", "UID"), ("resourceVersion", "ResourceVersion")):
         if wanted.get(key) not in (None, "", meta[key]):
@@ -473,7 +488,7 @@ def _check_same(resource: Resource, item: Object, wanted: Object) -> None:
 
 
 def _patched(about: Target, kind: str, old: Object, patch: Any) -> Object:
-    """Raises :class:`Refusal` for a patch that does not fit."""
+    """Return the patched object. Raise :class:`Refusal` if the patch cannot be applied."""
     try:
         new = by_pointers(old, patch) if kind == POINTERS else patches.KINDS.get(kind, patches.strategic)(old, patch)
     except patches.BadPatch as error:
@@ -484,7 +499,7 @@ def _patched(about: Target, kind: str, old: Object, patch: Any) -> Object:
 
 
 def by_pointers(item: Object, patch: Any) -> Object:
-    """A JSON patch (RFC 6902). Raises :class:`BadPatch`."""
+    """Apply a JSON patch (RFC 6902). Raise :class:`BadPatch` on failure."""
     try:
         changed: Object = jsonpatch.apply_patch(item, patch)
     except (jsonpatch.JsonPatchException, jsonpointer.JsonPointerException, TypeError, ValueError) as error:
@@ -493,7 +508,7 @@ def by_pointers(item: Object, patch: Any) -> Object:
 
 
 def _scale(item: Object, paths: Mapping[str, str]) -> Object:
-    """``paths``: where a CustomResourceDefinition has the numbers."""
+    """Build the Scale object for ``item``. ``paths`` holds the replica paths of a CustomResourceDefinition."""
     names = ("name", "namespace", "uid", "resourceVersion", "creationTimestamp")
     spec, status = (
         int(jsonpath.find(f"{{{paths.get(f'{part}ReplicasPath', f'.{part}.replicas')}}}", item) or 0)

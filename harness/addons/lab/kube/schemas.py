@@ -1,10 +1,11 @@
-"""Reads what a client has written as a real API server does, by the schemas of Kubernetes or of a
-CustomResourceDefinition: types and values are checked, unknown fields refused or left out, defaults filled in.
+"""Validate and default objects like a real API server, using built-in or CustomResourceDefinition schemas.
 
-``schemas.json`` has what Kubernetes 1.34.0 serves at /openapi/v3, without descriptions, and ``older_schemas.json`` a
-merge patch from each recorded release to the one before it (``ci/kubernetes.sh all`` gets these servers, and ``python
-tests/lab/real_kubernetes.py`` writes the files anew). ``rules.toml`` and ``validation.py`` add the defaults and checks
-that the OpenAPI documents omit.
+This module checks types and values, rejects or prunes unknown fields, and fills in defaults.
+
+``schemas.json`` holds the schemas that Kubernetes 1.34.0 serves at /openapi/v3, without descriptions.
+``older_schemas.json`` holds a merge patch from each recorded release to the previous one. To regenerate both files,
+download the servers with ``ci/kubernetes.sh all`` and run ``python tests/lab/real_kubernetes.py``. ``rules.toml`` and
+``validation.py`` add the defaults and checks that the OpenAPI documents omit.
 """
 
 from __future__ import annotations
@@ -34,14 +35,14 @@ META = "io.k8s.apimachinery.pkg.apis.meta.v1.ObjectMeta"
 _ABSENT = object()
 _TYPES = {bool: "boolean", int: "integer", float: "number", str: "string", list: "array", dict: "object"}
 _GO = {"boolean": "bool", "integer": "number"}
-"""How Go's reader of JSON names what it has found."""
+"""The type names that Go's JSON decoder uses in error messages."""
 _DAY, _ZONE = r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d", r"(Z|[+-]\d\d:\d\d)"
 _READABLE = {
     "byte": (r"[A-Za-z0-9+/\r\n]*={,2}\s*", "illegal base64 data"),
     "date-time": (rf"{_DAY}(\.\d+)?{_ZONE}", 'cannot parse it as "2006-01-02T15:04:05Z07:00"'),
     "meta.v1.MicroTime": (rf"{_DAY}\.\d{{6}}{_ZONE}", 'cannot parse it as "2006-01-02T15:04:05.000000Z07:00"'),
 }
-"""A format or type -> the strings that can be read as such, and what is said of others."""
+"""For each format or type, the pattern of valid strings and the error message for invalid ones."""
 _LIMITS: Mapping[str, tuple[type | tuple[type, ...], Callable[[Any, Any], object], str]] = {
     "minimum": ((int, float), operator.ge, "be greater than or equal to {}"),
     "maximum": ((int, float), operator.le, "be less than or equal to {}"),
@@ -51,14 +52,14 @@ _LIMITS: Mapping[str, tuple[type | tuple[type, ...], Callable[[Any, Any], object
     "maxItems": (list, lambda items, limit: len(items) <= limit, "have at most {} items"),
     "pattern": (str, lambda text, pattern: re.search(pattern, text), "match '{}'"),
 }
-"""A word of a schema -> the values that it is about, whether one keeps it, and what one should do."""
+"""For each schema keyword, the value types that it applies to, its check, and the requirement for the error message."""
 _NAMES = {"Namespace": "label", "Service": "label", "Event": "segment", "APIService": "segment", "IPAddress": "segment"}
-"""The form of the names of a kind, if it is not that of a subdomain."""
+"""The name format of each kind whose names are not DNS subdomains."""
 
 
 @cache
 def recorded(release: Release = NEWEST) -> Mapping[str, Mapping[str, Any]]:
-    """Of that release; if it was not recorded, of the next one that was, or of the newest."""
+    """Return the schemas of ``release``. If it was not recorded, use the next recorded release, or else the newest."""
     found: Object = json.loads(files(__package__).joinpath("schemas.json").read_bytes())
     older = json.loads(files(__package__).joinpath("older_schemas.json").read_bytes()) if release < NEWEST else {}
     for name, patch in older.items():
@@ -74,7 +75,7 @@ def _added() -> Object:
 
 @cache
 def _type(name: str, release: Release) -> Object:
-    """With the rules for its fields, and its short ``name``."""
+    """Return the schema of a type, with its short ``name`` and the field rules from ``rules.toml``."""
     schema, short = recorded(release)["types"][name], ".".join(name.split(".")[-3:])
     added = _added().get(short, {})
     fields = {key: one | added.get(key, {}) for key, one in schema.get("properties", {}).items()}
@@ -83,7 +84,7 @@ def _type(name: str, release: Release) -> Object:
 
 @cache
 def served(release: Release) -> list[Resource]:
-    """The resources of a real server."""
+    """Return the resources that a real API server of this release serves."""
     known = {"scale": resources.SCALE, "status": resources.STATUS, "token": ("TokenRequest", resources.CREATE)}
     found = []
     for named, one in recorded(release)["resources"].items():
@@ -95,7 +96,7 @@ def served(release: Release) -> list[Resource]:
 
 
 def of_real(resource: Resource) -> Object:
-    """What a real server says of that resource: its ``verbs`` and ``parts``; {} if it has none such."""
+    """Return a real server's discovery data for a resource (``verbs`` and ``parts``), or {} if it is not served."""
     return dict(recorded()["resources"].get(f"{resource.api}/{resource.kind}", {}))
 
 
@@ -109,11 +110,15 @@ def read(
     unknown: Callable[[str], None] | None = None,
     patched: bool = False,
 ) -> Object:
-    """``item`` as the server keeps it; what is the same in ``old`` is not looked at. ``version`` is that of the
-    CustomResourceDefinition of its kind, if it has one. ``patched``: a client has sent a patch, not the whole object.
+    """Validate ``item`` and return it with defaults applied, as the server would store it.
 
-    ``unknown`` is told of each unknown field; without it they are refused. Raises
-    :class:`fake_kube.api_errors.Refusal`.
+    Raise :class:`fake_kube.api_errors.Refusal` if the object is invalid.
+
+    Args:
+        old: The previous object. Values that are unchanged are not validated again.
+        version: The CustomResourceDefinition's version entry, for a custom resource.
+        unknown: A callback for each unknown field. If it is None, unknown fields are rejected.
+        patched: Whether the client sent a patch instead of the whole object.
     """
     reader = _Reader(release, defined=version is not None)
     if version is None:
@@ -147,7 +152,11 @@ def read(
 
 @dataclass
 class _Reader:
-    """``defined``: by a definition of a user (apiextensions, pkg/apiserver/validation), and not by Go's types."""
+    """A schema validator that collects unknown fields, decoding errors and invalid values.
+
+    ``defined`` selects the rules for custom resources (apiextensions, pkg/apiserver/validation) instead of those for
+    built-in Go types.
+    """
 
     release: Release
     defined: bool = False
@@ -171,7 +180,7 @@ class _Reader:
             else:
                 self.wrong.append(f'{at}: Invalid value: "{found}": {at} in body must be of type {types[0]}: "{found}"')
             return value
-        if is_go:  # some of its types are written as strings
+        if is_go:  # Some Go types are serialized as strings.
             pattern, why = _READABLE.get(schema.get("name", "")) or _READABLE.get(schema.get("format", ""), ("", ""))
             if pattern and not re.fullmatch(pattern, value):
                 self.misread.append(f"{at}: {why}")
@@ -179,7 +188,7 @@ class _Reader:
                 value = rules.canonical(value) if schema.get("name") == "api.resource.Quantity" else value
             except ValueError as error:
                 self.misread.append(str(error))
-        if not is_go or not at.startswith("status"):  # whose fields are mostly not checked
+        if not is_go or not at.startswith("status"):  # Most status fields of built-in types are not validated.
             self.wrong += [f"{at}: {why}" for why in self._complaints(schema, value, at)]
         if isinstance(value, dict):
             return self._object(schema, value, at, old if isinstance(old, dict) else {})
@@ -210,7 +219,8 @@ class _Reader:
                 found[key] = None
             elif part is not None:
                 empty = ("enum", "default") if part == "" else ("items", "additionalProperties") * (part in ([], {}))
-                if self.defined or key not in known or one.keys().isdisjoint(empty):  # else Go takes it for none
+                # Otherwise Go treats the empty value as unset.
+                if self.defined or key not in known or one.keys().isdisjoint(empty):
                     found[key] = self.value(one, part, begins + key, old.get(key, _ABSENT))
         for key, one in known.items():
             if key not in found and "default" in one:
@@ -227,13 +237,13 @@ class _Reader:
         return found
 
     def _complaints(self, schema: Object, value: Any, at: str) -> Iterator[str]:
-        """What is wrong with a value of the right type."""
+        """Yield the validation errors for a value that has the correct type."""
         if "enum" in schema and value not in schema["enum"]:
             known = ", ".join(map(json.dumps, schema["enum"]))
             yield f"Unsupported value: {rules.shown(value)}: supported values: {known}"
         for word in _LIMITS.keys() & schema.keys():
             kind, keeps, should = _LIMITS[word]
-            with suppress(re.error):  # Go has classes of characters that Python lacks
+            with suppress(re.error):  # Go supports character classes that Python does not.
                 if isinstance(value, kind) and not keeps(value, schema[word]):
                     who = f"{at} in body should" if self.defined else "must"
                     yield f"Invalid value: {rules.shown(value)}: {who} {should.format(schema[word])}"

@@ -1,4 +1,4 @@
-"""Services: their addresses and ports, and the pods behind them."""
+"""Allocate cluster IPs and node ports for Services, and compute their endpoints."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from fake_kube.objects import Object, Phase, uid
 from harness.cluster import CENTRAL
 
 SERVICES = {"ovn-nb": 6641, "ovn-sb": 6642, "ovn-northd": 6643}
-"""Kube-OVN's services and their ports. The pod behind each has the label SERVICE-leader."""
+"""Kube-OVN's Services and their ports. Each selects the pod with the label SERVICE-leader."""
 RANGE = ip_network("10.96.0.0/16")
 
 
@@ -22,7 +22,7 @@ def _usual(kube: Cluster) -> Object:
 
 
 def first_services(kube: Cluster) -> Iterator[Object]:
-    """That of the API server, and Kube-OVN's (charts/kube-ovn/templates/nb-svc.yaml and its neighbours)."""
+    """Yield the ``kubernetes`` Service and Kube-OVN's Services (charts/kube-ovn/templates/nb-svc.yaml and others)."""
     yield _service("default", "kubernetes", 1, {"name": "https", "port": 443, "targetPort": 6443}, _usual(kube))
     for number, (name, port) in enumerate(SERVICES.items(), start=11):
         more = _usual(kube) | {"selector": {"app": CENTRAL, f"{name}-leader": "true"}}
@@ -41,8 +41,10 @@ def _service(namespace: str, name: str, number: int, port: Object, more: Object)
 
 
 def allocated(kube: Cluster, item: Object, old: Object) -> Object:
-    """A Service with its address and node ports; ``old`` is {} for a new one. Raises Refusal for an address that it
-    can't have."""
+    """Return a Service with its cluster IP and node ports allocated.
+
+    ``old`` is {} for a new Service. Raise Refusal if the requested IP is already allocated or out of range.
+    """
     spec, before = item["spec"], old.get("spec", {})
     if spec.get("type") == "ExternalName" or spec == before:
         return item
@@ -68,7 +70,7 @@ def allocated(kube: Cluster, item: Object, old: Object) -> Object:
 
 
 def slices(kube: Cluster) -> Iterator[Object]:
-    """Who is behind each Service that has a selector."""
+    """Yield an EndpointSlice for each Service that has a selector."""
     for service in kube.store.list("Service"):
         meta, spec = service["metadata"], service["spec"]
         if not spec.get("selector"):
@@ -89,7 +91,7 @@ def slices(kube: Cluster) -> Iterator[Object]:
         made |= {"uid": uid("EndpointSlice", meta["uid"]), "labels": {"kubernetes.io/service-name": meta["name"]}}
         own = (one for pod in pods[:1] for box in pod.item["spec"]["containers"] for one in box.get("ports", ()))
         named, ports = {one.get("name"): one["containerPort"] for one in own}, list[Object]()
-        for port in spec.get("ports", ()):  # a Service may call a port of its pods by its name
+        for port in spec.get("ports", ()):  # The target port may be the name of a container port.
             number = port["targetPort"] if isinstance(port["targetPort"], int) else named.get(port["targetPort"])
             ports.append(
                 {key: port[key] for key in ("name", "protocol") if key in port} | {"port": number or port["port"]}
@@ -99,7 +101,7 @@ def slices(kube: Cluster) -> Iterator[Object]:
 
 
 def endpoints(kube: Cluster) -> Iterator[Object]:
-    """The older form of :func:`slices`."""
+    """Yield the legacy Endpoints objects that correspond to :func:`slices`."""
     for one in slices(kube):
         ready = [end for end in one["endpoints"] if end["conditions"]["ready"]]
         addresses = [

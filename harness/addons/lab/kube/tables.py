@@ -1,5 +1,8 @@
-"""What ``kubectl get`` prints: the API server makes the cells, kubectl only lines them up (kubernetes/kubernetes,
-pkg/printers/internalversion, and apimachinery's util/duration for ages)."""
+"""Build the Table responses that ``kubectl get`` prints.
+
+The API server computes the cells, and kubectl only aligns them. The columns follow pkg/printers/internalversion in
+kubernetes/kubernetes, and ages follow util/duration in apimachinery.
+"""
 
 from __future__ import annotations
 
@@ -21,11 +24,11 @@ _AGES = (
     *((120, "s"), (600, "ms"), (3 * 3600, "m"), (8 * 3600, "hm"), (48 * 3600, "h"), (8 * 86400, "dh")),
     *((2 * _SECONDS["y"], "d"), (8 * _SECONDS["y"], "yd"), (math.inf, "y")),
 )
-"""Below so many seconds an age is written with these units."""
+"""Pairs of an exclusive upper limit in seconds and the units used for ages below that limit."""
 
 
 class Column(NamedTuple):
-    """``wide``: only with ``-o wide``."""
+    """A table column. If ``wide`` is set, it appears only with ``-o wide``."""
 
     name: str
     cell: Callable[[Object, float], object]
@@ -33,7 +36,7 @@ class Column(NamedTuple):
 
 
 def duration(seconds: float) -> str:
-    """apimachinery's HumanDuration."""
+    """Format a duration like apimachinery's HumanDuration."""
     whole = int(seconds)
     if whole < 0:
         return "0s" if whole >= -1 else "<invalid>"
@@ -49,7 +52,7 @@ def _since(text: str | None, now: float) -> str:
 
 
 def _at(*path: str, otherwise: object = 0) -> Callable[[Object, float], object]:
-    """What stands at ``path`` of the object."""
+    """Return a cell function that reads the field at ``path``, with ``otherwise`` as the default."""
 
     def cell(one: Object, _now: float) -> object:
         found: Any = one
@@ -100,7 +103,7 @@ def _old_ends(one: Object, _now: float) -> object:
 
 
 def _path(name: str, path: str, otherwise: str = "", *, wide: bool = False, is_date: bool = False) -> Column:
-    """A column with what kubectl's jsonpath finds; a list ends without its last comma."""
+    """Return a column that evaluates a JSONPath template and strips a trailing comma from the result."""
 
     def cell(one: Object, now: float) -> object:
         try:
@@ -252,7 +255,7 @@ COLUMNS: Mapping[str, Sequence[Column]] = {
 
 
 def columns(kind: str, version: Object | None = None) -> Sequence[Column]:
-    """``version``: of the CustomResourceDefinition of that kind."""
+    """Return the columns for a kind. ``version`` is the CustomResourceDefinition's version entry, if any."""
     own = [
         _path(one["name"], f"{{{one['jsonPath']}}}", wide=one.get("priority", 0) > 0, is_date=one["type"] == "date")
         for one in (version or {}).get("additionalPrinterColumns", ())
@@ -265,8 +268,11 @@ def metadata(item: Object) -> Object:
 
 
 def table(columns: Sequence[Column], objects: Sequence[Object], now: float, *, version: str, whole: bool) -> Object:
-    """A Table of ``objects``; with ``whole`` each row has all of its object, not only its metadata. ``now``: seconds
-    since 1970."""
+    """Build a Table of ``objects``.
+
+    If ``whole`` is set, each row includes the full object instead of only its metadata. ``now`` is in seconds since the
+    epoch.
+    """
     described = [
         {"name": one.name, "type": "string", "format": "name" if one.name == "Name" else "", "priority": int(one.wide)}
         for one in columns

@@ -1,8 +1,9 @@
-"""What an API server fills in and checks where a field depends on others, and the forms of names and quantities.
-``rules.toml`` has the rules for single fields, and names the sources.
+"""Cross-field defaulting and validation, and the formats of names and quantities.
 
-A function of :data:`TYPES` gets an object of that type, which it may change, and the object as it was ({} for a new
-one). It yields ``FIELD: what is wrong``.
+``rules.toml`` holds the rules for single fields and lists the sources.
+
+Each function in :data:`TYPES` receives an object, which it may modify, and the previous object ({} on creation). It
+yields errors in the form ``FIELD: message``.
 """
 
 from __future__ import annotations
@@ -57,25 +58,25 @@ TEXTS: Mapping[str, tuple[str, str]] = {
     "share": (r"\d+|(100|\d\d?)%", "must not be greater than 100%"),
     "schedule": (r"@.+|\S+(\s+\S+){4}", "expected exactly 5 fields"),
 }
-"""A form -> its pattern, and what is said of a value that has another form."""
+"""For each string format, its pattern and the error message for a value that does not match."""
 
 _QUANTITY = re.compile(r"([+-]?(?:\d+\.?\d*|\.\d+))(?:([KMGTPE]i)|([numkMGTPE]?)|[eE]([+-]?\d{1,2}))")
 _DECIMAL, _BINARY = ["n", "u", "m", "", *"kMGTPE"], ["", "Ki", "Mi", "Gi", "Ti", "Pi", "Ei"]
 
 
 def shown(value: Any) -> str:
-    """As it stands in a message."""
+    """Format a value for an error message."""
     return json.dumps(value, separators=(",", ":"))
 
 
 def misshapen(form: str, value: Any) -> str:
-    """What is wrong with a value that should have a form of :data:`TEXTS`; "" if nothing is."""
+    """Check a value against a format in :data:`TEXTS`. Return the error message, or "" if the value is valid."""
     pattern, why = TEXTS[form]
     return "" if re.fullmatch(pattern, str(value)) else f"Invalid value: {shown(value)}: {why}"
 
 
 def amount(quantity: object) -> Fraction:
-    """Raises ValueError for what is no quantity."""
+    """Parse a Kubernetes quantity. Raise ValueError if it is invalid."""
     found = _QUANTITY.fullmatch(str(quantity))
     if found is None:
         raise ValueError("quantities must match the regular expression '^([+-]?[0-9.]+)([eEinumkKMGTP]*[-+]?[0-9]*)$'")
@@ -85,7 +86,10 @@ def amount(quantity: object) -> Fraction:
 
 
 def canonical(quantity: object) -> str:
-    """With the largest suffix that leaves a whole number: 0.5 is ``500m``. Raises ValueError."""
+    """Format a quantity with the largest suffix that gives an integer, for example 0.5 as ``500m``.
+
+    Raise ValueError if the quantity is invalid.
+    """
     value = amount(quantity)
     is_binary = str(quantity).endswith("i") and value.denominator == 1
     number, base, suffixes = (int(value), 1024, _BINARY) if is_binary else (math.ceil(value * 10**9), 1000, _DECIMAL)
@@ -148,7 +152,7 @@ def _job(job: Object, old: Object) -> Iterator[str]:
 
 
 def _data(item: Object, old: Object) -> Iterator[str]:
-    """Of a ConfigMap or a Secret."""
+    """Merge ``stringData`` into ``data``, and validate a ConfigMap or Secret."""
     for key, text in item.pop("stringData", {}).items():
         item["data"] = {**item.get("data", {}), key: base64.b64encode(text.encode()).decode()}
     for name in ("immutable", "data", "binaryData") if old.get("immutable") else ():
