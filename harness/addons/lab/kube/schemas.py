@@ -117,7 +117,7 @@ def read(
     Args:
         old: The previous object. Values that are unchanged are not validated again.
         version: The CustomResourceDefinition's version entry, for a custom resource.
-        unknown: A callback for each unknown field. If it is None, unknown fields are rejected.
+        unknown: A callback for each unknown field. Without a callback, unknown fields are rejected.
         patched: Whether the client sent a patch instead of the whole object.
     """
     reader = _Reader(release, defined=version is not None)

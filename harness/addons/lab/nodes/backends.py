@@ -1,4 +1,4 @@
-"""The nodes and the clock of a lab, for each backend that it can have."""
+"""Provide the nodes and the clock of a lab for each supported backend."""
 
 from __future__ import annotations
 
@@ -16,18 +16,21 @@ from harness.addons.lab.shell.interpreter import Program
 from harness.executors.sim.executor import SimulatedExecutor
 
 AGE = 3600.0
-"""Cluster seconds that the cluster has run when somebody comes."""
+"""The age of the cluster at the start of a session, in cluster seconds."""
 
 CONTROL_PLANE = ("node-role.kubernetes.io/control-plane", "node-role.kubernetes.io/master")
-"""Labels of its nodes; Kubernetes before 1.20 and after 1.23 has only one of them (kubeadm)."""
+"""The labels of control plane nodes. kubeadm sets only one of them before Kubernetes 1.20 and after 1.23."""
 
 STARTS = 60.0
-"""Cluster seconds in which their pods have to be Ready."""
+"""The timeout for the pods to become Ready, in cluster seconds."""
 
 
 def prepare(cluster: LabCluster, age: float = AGE) -> None:
-    """Add what else Kube-OVN installs, and the labels of the control plane: the members are on its nodes. A simulated
-    cluster then runs for ``age`` cluster seconds; a real one would take as long."""
+    """Install Kube-OVN's other objects, and label the members' nodes as control plane nodes.
+
+    A simulated cluster then runs for ``age`` cluster seconds. That would take too long with real servers, so for those
+    only wait until the pods are Ready.
+    """
     spec, store = cluster.spec, cluster.kube.store
     with cluster.guard():
         for item in beside(kube_ovn_profile(spec.versions.kube_ovn), spec.label):
@@ -53,12 +56,12 @@ def nodes_of(cluster: LabCluster) -> Nodes:
 
 
 def times_of(cluster: LabCluster, speed: float) -> Times:
-    """``speed``: of a cluster whose time does not pass by itself."""
+    """Return the clock for ``cluster``. ``speed`` applies only to simulated clusters."""
     return Times(cluster, speed) if isinstance(cluster, SimulatedExecutor) else RealTimes(cluster)
 
 
 class SimulatedNodes:
-    """See :class:`harness.addons.lab.protocols.Nodes`."""
+    """The simulated implementation of :class:`harness.addons.lab.protocols.Nodes`."""
 
     def __init__(self, cluster: SimulatedExecutor) -> None:
         self._cluster = cluster
@@ -76,13 +79,13 @@ class SimulatedNodes:
 
 
 class RealTimes(Times):
-    """Nobody has to let time pass. Servers take a while to answer, so whoever asks them does it on a thread."""
+    """The clock for real servers, where time passes by itself. Queries can be slow, so they run in a thread."""
 
     def __init__(self, cluster: LabCluster) -> None:
         super().__init__(cluster, 1 / cluster.spec.time_scale)
 
     def advance(self) -> None:
-        """Nothing."""
+        """Do nothing, because the cluster follows wall-clock time by itself."""
 
     def skip(self, seconds: float) -> None:
         self._cluster.sleep(seconds)

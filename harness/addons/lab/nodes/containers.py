@@ -1,4 +1,4 @@
-"""Commands in simulated containers and on simulated nodes."""
+"""Run commands in the lab's containers and on its nodes."""
 
 from __future__ import annotations
 
@@ -16,22 +16,22 @@ from harness.addons.lab.shell.filesystem import Files, Mount, Tree
 from harness.addons.lab.shell.interpreter import Program, Shell, Streams, Unknown
 
 SHELLS_OF_NODES = "ovnswap-nodes"
-"""A namespace that is nowhere listed: its pods are the nodes' own shells, for the program ssh of a lab."""
+"""A hidden namespace whose pods represent the nodes. The lab's ssh program reaches a node by an exec into them."""
 
 
 Called = tuple[str, tuple[int, ...], tuple[str, ...]]
-"""What a script calls, and from which lines of which files, the innermost first."""
+"""A script command with the line numbers and files of its call stack, innermost first."""
 
 
 class NotRunning(Exception):
-    """There is nothing in which a command could run; the text is the kubelet's."""
+    """The target container or node is unavailable. The message imitates that of the kubelet or ssh."""
 
 
 class Containers:
-    """Knows what lies on every node, and in every container for as long as it lives.
+    """The shells and files of all nodes and containers. A container's own files are lost when it restarts.
 
-    ``unknown``: what somebody asked for and a lab does not have, each with all that ``called`` returned then (what a
-    script has called last, and the lines from which), and the cluster's time.
+    ``unknown`` records unsupported requests. For each, it maps the script commands that caused it, as returned by
+    ``called``, to the cluster time of the first occurrence.
     """
 
     def __init__(self, cluster: LabCluster, times: Times, called: Callable[[], Called] = lambda: ("", (), ())) -> None:
@@ -43,7 +43,7 @@ class Containers:
         self._own: dict[tuple[str, int], Tree] = {}
 
     def inside(self, pod: Object, container: str) -> Shell:
-        """A shell in a container of ``pod``. Raises :class:`NotRunning`."""
+        """Return a shell in a container of ``pod``. Raise :class:`NotRunning` if the container is unavailable."""
         name, spec = pod["metadata"]["name"], pod["spec"]
         found = next((one for one in spec["containers"] if container in ("", one["name"])), None)
         if found is None:
@@ -70,12 +70,12 @@ class Containers:
         return self._shell(machine.name, Files(self._own[life], mounts), variables)
 
     def printed(self, pod: str) -> list[str]:
-        """What the start script of an ovn-central container has said; others are silent."""
+        """Return the output of an ovn-central container's start script. Other containers have no logs."""
         container = self._cluster.machines.containers.get(pod)
         return list(container.printed) if container is not None else []
 
     def on(self, node: str) -> Shell:
-        """A shell on the node itself. Raises :class:`NotRunning` as ssh does."""
+        """Return a shell on a node. Raise :class:`NotRunning` with ssh's message if the node is unknown or down."""
         machine = self._cluster.machines.named(node) or self._cluster.machines.at(node)
         if machine is None:
             self.note(f"ssh {node}: no node of this lab has that name")
@@ -94,11 +94,11 @@ class Containers:
         return Shell({**programs, **(more or {})}, files, variables, self.note)
 
     def note(self, words: str) -> None:
-        """Remember what can't be had here."""
+        """Record a request that the lab does not support."""
         self.unknown.setdefault(words, {}).setdefault(self._called(), self._cluster.now())
 
     async def run(self, shell: Shell, words: list[str], streams: Streams) -> int | None:
-        """Run a program, not a line of a shell. None: there is no such program."""
+        """Run a program without shell parsing. Return its exit code, or None if the program is not found."""
         if posixpath.basename(words[0]) not in shell.programs and not shell.place:
             self.note(f"{' '.join(words)} in a container")
             return None

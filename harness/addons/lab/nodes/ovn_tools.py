@@ -1,4 +1,4 @@
-"""The programs of OVN and OVS that people run in Kube-OVN's pods, answered by the simulated servers."""
+"""Emulate the OVN and OVS tools in Kube-OVN's pods on top of the simulated servers."""
 
 from __future__ import annotations
 
@@ -24,27 +24,27 @@ from harness.executors.sim.executor import SimulatedExecutor
 from harness.executors.sim.machine import Machine
 
 ANSWER_POLL = 0.1
-"""Cluster seconds between two looks for an answer."""
+"""The polling interval while waiting for a response, in cluster seconds."""
 
 EXTERNAL_IDS = "external_ids "
-"""Beginning of the rows that stand for this column of NB_Global and SB_Global."""
+"""The prefix of the rows that represent the external_ids column of NB_Global and SB_Global."""
 
 RESET = ["-t", "ovn-controller", "sb-cluster-state-reset"]
-"""What ovn-controller is told after a recovery. Here it has kept nothing of sb that it could forget."""
+"""The command that resets ovn-controller after a recovery. It has no effect here, because no sb state is cached."""
 
 ALARM = 142
-"""128 + SIGALRM: a program's own patience (``-T``) is over."""
+"""The exit code of a tool whose timeout (``-T``) expired: 128 + SIGALRM."""
 
 
 class Ovn:
-    """The programs on one node. ``sleep`` lets cluster seconds pass."""
+    """The OVN and OVS tools on one node. ``sleep`` waits for a number of cluster seconds."""
 
     def __init__(self, cluster: SimulatedExecutor, machine: Machine, sleep: Sleep, without: set[str]) -> None:
         self._cluster = cluster
         self._machine = machine
         self._sleep = sleep
         self._without = without
-        """Names of chassis that were deleted."""
+        """The names of deleted chassis."""
 
     def programs(self) -> dict[str, Program]:
         return {
@@ -66,7 +66,8 @@ class Ovn:
         if len(disk.configuration()) != 1:
             raise Unknown(f"ovsdb-server {paths[0]}: by hand only the server of a cluster of one runs in this lab")
         world = self._machine.world
-        alone = Network(world.clock, world.tape)  # it has nobody to talk to, and is in nobody's way if it is forgotten
+        # Use an isolated network. The server has no peers, and it must not affect the cluster if it is left running.
+        alone = Network(world.clock, world.tape)
         server = Process(world.clock, alone, world.tape, world.profile, disk, disk.header.address, name=paths[0])
         try:
             server.start()
@@ -78,8 +79,10 @@ class Ovn:
         return 0
 
     async def _client(self, call: Call) -> int:
-        """``restore SOCKET SCHEMA``, and ``transact SOCKET JSON`` of one operation on external_ids. Each adds a row
-        that says it, and deletes none, as the simulated databases have no tables."""
+        """Run ``restore SOCKET SCHEMA``, or ``transact SOCKET JSON`` with one operation on external_ids.
+
+        The simulated databases have no tables, so a write appends a row that describes it and never deletes rows.
+        """
         options, words = parted(call.words)
         schema, operation = words[2:] if words[:1] == ["restore"] else [], None
         with suppress(ValueError, IndexError, TypeError):
@@ -99,7 +102,7 @@ class Ovn:
                 pair for _, verb, (_, pairs) in operation.get("mutations", ()) if verb == "insert" for pair in pairs
             ]
             row = f"{EXTERNAL_IDS}{json.dumps(inserted)}" if inserted else ""
-        if row:  # wait until a majority has it
+        if row:  # Wait until the row is committed.
             answers: list[bool | None] = []
             server.execute(row, done := answers.append)
             left = float(options.get("timeout") or 10)
@@ -149,7 +152,7 @@ class Ovn:
         return 0
 
     def _other(self, call: Call, target: str, words: list[str]) -> int | None:
-        """The exit code of what is no server of the cluster."""
+        """Handle a target other than a cluster server and return the exit code. Return None if it was not handled."""
         if posixpath.basename(target).startswith("ovn-northd"):
             if words != ["status"]:
                 raise Unknown(f"ovn-appctl -t ovn-northd {' '.join(words)}: not in this lab")
@@ -176,7 +179,7 @@ class Ovn:
         return 0
 
     def _asked(self, database: Database, server: Process, words: list[str]) -> tuple[int, str]:
-        """(exit code, text) of one command to a server that answers."""
+        """Run a control command on a responsive server, and return the exit code and output."""
         verb, rest = (words or [""])[0], words[1:]
         if verb in ("ovsdb-server/list-dbs", "version", "list-commands"):
             known = "\n".join(sorted(_COMMANDS))
@@ -252,7 +255,7 @@ class Ovn:
         return 0
 
     def _known_chassis(self) -> list[tuple[str, str, str]]:
-        """Name, host and address of each."""
+        """Return the name, hostname and address of each chassis."""
         all_of_them = [(uid("chassis", one.name), one.name, one.address) for one in self._cluster.kube.nodes.values()]
         return [one for one in all_of_them if one[0] not in self._without]
 
@@ -330,7 +333,7 @@ _COMMANDS = {
     "ovsdb-server/compact": 1,
     "ovsdb-server/get-db-storage-status": 1,
 }
-"""Commands of ovsdb-server (ovsdb-server(1)) and how many words each takes."""
+"""The supported commands of ovsdb-server(1) and their argument counts."""
 
 _WITHOUT_EFFECT = ("cluster/set-backlog-threshold", "ovsdb-server/memory-trim-on-compaction")
 _ELSEWHERE = re.compile(
@@ -338,11 +341,11 @@ _ELSEWHERE = re.compile(
     r"|ovsdb-server/([gs]et-(active|sync)-.*|disable-monitor-cond|list-remotes|perf-counters-.*|reconnect|sync-status"
     r"|tlog-.*)"
 )
-"""Commands that real servers have and simulated ones do not (``ovs-appctl list-commands``, 3.1.0)."""
+"""Commands that only real servers support (``ovs-appctl list-commands``, OVS 3.1.0)."""
 
 
 async def vsctl(kube: Cluster, node: str, call: Call) -> int:
-    """No vSwitch runs on a node of any lab, but people look where its ovn-controller finds sb."""
+    """Emulate ``ovs-vsctl`` so that users can check ovn-controller's sb addresses. No lab runs a vSwitch."""
     words = [word for word in call.words if not word.startswith("--")]
     env = next((pod.env for pod in kube.pods.values() if (pod.app, pod.node) == ("ovs", node) and pod.running), {})
     asked = " ".join(words).replace("external-ids", "external_ids").replace("open_vswitch", "Open_vSwitch")
@@ -362,12 +365,12 @@ def _content(call: Call, path: str) -> Content:
 
 
 def _make(call: Call, path: str, content: Content) -> None:
-    """Write a new file, as ovsdb-tool does."""
+    """Create a file. Like ovsdb-tool, fail if the file already exists."""
     if call.shell.files.is_file(path):
         raise NoFile(f"I/O error: {path}: create failed (File exists)")
     call.shell.files.write(path, content)
 
 
 def _asked(words: list[str], host: str, address: str) -> list[str]:
-    """What finds the chassis of a host, in the table that ``words`` name."""
+    """Return the ``find`` arguments that match a host's chassis in the table named by ``words``."""
     return [words[0], f"ip={address}" if words[:1] == ["Encap"] else f"hostname={host}"] if words else []

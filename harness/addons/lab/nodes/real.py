@@ -1,4 +1,4 @@
-"""Nodes with real servers: OVN's own programs talk to them, and work on their files."""
+"""Nodes with real database servers, on which the real OVN tools access the servers and their files."""
 
 from __future__ import annotations
 
@@ -19,23 +19,26 @@ from harness.executors.ovsdb.machine import Host
 
 PROGRAMS = ("ovn-appctl", "ovs-appctl", "ovn-nbctl", "ovn-sbctl", "ovsdb-client", "ovsdb-tool")
 VARIABLES = ("OVN_NB_DB", "OVN_SB_DB")
-"""What these programs read of a container's environment."""
+"""The environment variables that are passed from the container to these programs."""
 
 _PATHS = re.compile(r"(^-\w(?=/)|[=:,]|^)([^\s=:,]+)")
 
 
 class RealTree(Tree):
-    """Files below ``root``. Directories of ``elsewhere`` lie where that says; they can be emptied, not removed."""
+    """A file tree stored under ``root`` on the host.
+
+    ``elsewhere`` maps directories to other host paths. These directories can be emptied but not removed.
+    """
 
     def __init__(self, root: Path, elsewhere: Mapping[str, Path]) -> None:
         super().__init__()
         self._root = root
         self._elsewhere = elsewhere
-        for folder in (*USUAL, *elsewhere):  # those that lie elsewhere are listed here, too
+        for folder in (*USUAL, *elsewhere):  # Also create the mapped directories, so that they appear in listings.
             (root / folder.lstrip("/")).mkdir(parents=True, exist_ok=True)
 
     def real(self, path: str) -> Path:
-        """Where ``path`` is, which is absolute and has no "..": so nobody gets out of the tree."""
+        """Return the host path for ``path``, which must be absolute and free of ".." so that it stays in the tree."""
         for folder, place in self._elsewhere.items():
             if path == folder or path.startswith(f"{folder}/"):
                 return place / path[len(folder) :].lstrip("/")
@@ -84,7 +87,7 @@ class RealTree(Tree):
 
 
 class RealNodes:
-    """See :class:`harness.addons.lab.protocols.Nodes`."""
+    """The implementation of :class:`harness.addons.lab.protocols.Nodes` for real servers."""
 
     def __init__(self, cluster: OvsdbExecutor) -> None:
         self._cluster = cluster
@@ -111,7 +114,7 @@ class RealNodes:
 
 
 async def _serve(host: Host, call: Call) -> int:
-    """Start a server as with ``--detach``, but as a child of ours, which ends with the lab at the latest."""
+    """Emulate ``ovsdb-server --detach`` with a child process, so that the server cannot outlive the lab."""
     if call.words in (["--version"], ["-V"]):
         return await _run(host, call)
     control = next((word[10:] for word in call.words if word.startswith("--unixctl=")), "")
@@ -128,8 +131,11 @@ async def _serve(host: Host, call: Call) -> int:
 
 
 def _start(host: Host, call: Call, typed: bytes = b"") -> tuple[subprocess.Popen[bytes], dict[str, str]]:
-    """The program itself, with real paths for those of the container; and these by the real ones. It reads ``typed``
-    from a file, in which ``ovsdb-client restore`` has to go back."""
+    """Start the real program, with container paths translated to host paths.
+
+    Return the process and a mapping from host paths to container paths. The standard input ``typed`` is passed as a
+    file, because ``ovsdb-client restore`` needs to seek in it.
+    """
     files, shown = call.shell.files, dict[str, str]()
 
     def real(path: str) -> str:
@@ -155,14 +161,14 @@ def _start(host: Host, call: Call, typed: bytes = b"") -> tuple[subprocess.Popen
 
 
 async def _run(host: Host, call: Call) -> int:
-    """Run a program to its end. What it says has the container's paths."""
+    """Run a program to completion, and translate host paths in its output back to container paths."""
     if call.words == RESET:
         return 0
-    typed = await call.streams.read() if "restore" in call.words else b""  # nothing else reads it
+    typed = await call.streams.read() if "restore" in call.words else b""  # Only restore reads standard input.
     process, shown = _start(host, call, typed)
     try:
         out, err = await asyncio.to_thread(process.communicate)
-    finally:  # whoever typed it may have left
+    finally:  # Do not leave the process running if the client disconnects.
         process.kill()
     for place in sorted(shown, key=len, reverse=True):
         out, err = (text.replace(place.encode(), shown[place].encode()) for text in (out, err))

@@ -1,4 +1,4 @@
-"""``ovsdb-tool show-log`` without ``-m``: a file's records, but not its rows."""
+"""Emulate ``ovsdb-tool show-log`` without ``-m``, which lists a file's records but not its rows."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from fake_raft.file_records import NO_EID
 
 
 def show_log(content: bytes) -> str:
-    """What it prints of a clustered database (3.1.0)."""
+    """Return the output of OVS 3.1.0 for a clustered database file."""
     said = ""
     for body in scan(content)[0]:
         record: dict[str, Any] = {name: value for name, (value, _) in body.members.items() if value != NO_EID}
@@ -57,4 +57,4 @@ _FIELDS: Mapping[str, tuple[str, Callable[[Any], str]]] = {
     "commit_index": ("commit_index", str),
     "leader": ("leader", _short),
 }
-"""In the order in which it prints them: how it calls each, and how it writes the value."""
+"""The label and formatter of each record field, in output order."""

@@ -1,5 +1,8 @@
-"""Programs on a node of a lab: ``systemctl`` and ``crictl``, with which people restart it, its kubelet and containers,
-and ``ip``, which tells whether it is the right node."""
+"""Emulate the system tools on a lab node.
+
+``systemctl`` and ``crictl`` restart the node, its kubelet and its containers. ``ip`` lets a script verify that it runs
+on the correct node.
+"""
 
 from __future__ import annotations
 
@@ -16,11 +19,11 @@ from harness.cluster.faults import Fault, FaultKind, FaultPlan, TimedFault
 from harness.procedures.steps import UpgradeChart
 
 BOOTS = 60.0
-"""Cluster seconds without power when a machine restarts."""
+"""The downtime of a rebooting machine, in cluster seconds."""
 
 
 def services(cluster: LabCluster, node: str) -> dict[str, Program]:
-    """The programs on ``node``."""
+    """Return the system tools of ``node``, by name."""
     kube = cluster.kube
 
     async def systemctl(call: Call) -> int:
@@ -30,20 +33,20 @@ def services(cluster: LabCluster, node: str) -> dict[str, Program]:
         if verb in ("reboot", "poweroff", "halt"):
             return power(back=verb == "reboot")
         if verb == "daemon-reload" or (verb == "restart" and units in (["containerd"], ["crio"])):
-            return 0  # containers go on meanwhile (KillMode=process in containerd.service)
+            return 0  # Containers keep running (KillMode=process in containerd.service).
         if units != ["kubelet"] or verb not in ("stop", "start", "restart"):
             raise Unknown(
                 f"systemctl {' '.join(call.words)}: not in this lab (reboot, and stop, start and restart kubelet are)"
             )
         with cluster.guard():
             if verb == "stop":
-                kube.node_down(node, frozen=True)  # containers go on without it
+                kube.node_down(node, frozen=True)  # Containers keep running without the kubelet.
             elif not kube.node_up(node) and verb == "restart":
                 kube.restart_kubelet(node)
         return 0
 
     def power(*, back: bool) -> int:
-        """The machine goes off at once, and with it whoever has asked for that."""
+        """Power off the machine immediately. If ``back`` is set, power it on again after :data:`BOOTS` seconds."""
         if back:
             cluster.arm(FaultPlan((TimedFault(BOOTS, Fault(FaultKind.NODE_UP, (node,))),)))
         cluster.inject(Fault(FaultKind.NODE_DOWN, (node,)))
@@ -53,7 +56,7 @@ def services(cluster: LabCluster, node: str) -> dict[str, Program]:
         return power(back=call.name == "reboot" or bool({"-r", "6"}.intersection(call.words)))
 
     async def crictl(call: Call) -> int:
-        """A container that is stopped is started again by its kubelet. Only ovn-central's have a state here."""
+        """List or stop containers. Stopping affects only ovn-central containers, which the kubelet then restarts."""
         options, words = parted(shlex.split(re.sub(r"(--\w+) (?=\w)", r"\1=", shlex.join(call.words))), "o")
         verb, chosen = (words or [""])[0], words[1:]
         if verb not in ("ps", "stop", "rm") or bool(chosen) is (verb == "ps"):
@@ -80,7 +83,7 @@ def services(cluster: LabCluster, node: str) -> dict[str, Program]:
 
 
 async def _helm(cluster: LabCluster, call: Call) -> int:
-    """``helm upgrade`` of Kube-OVN's chart, which writes the lists and the replicas anew."""
+    """Emulate ``helm upgrade`` of the Kube-OVN chart, which rewrites the address lists and the replica count."""
     text = " ".join(call.words)
     if "upgrade" not in call.words or "ovn" not in text or re.search(r"(?i)\b(images?|tag)\b", text):
         raise Unknown(f"helm {text}: not in this lab (an upgrade of Kube-OVN's chart with MASTER_NODES is)")

@@ -1,8 +1,8 @@
-"""A place in which a script that nobody has read can be run: it sees the lab, and nothing else.
+"""Run an untrusted script in a sandbox that can reach only the lab.
 
-bubblewrap gives it namespaces of its own: its processes, its users, its network, in which only the lab answers, and a
-file system of the programs that are installed here, read-only, with everything else in memory. Nothing of the user's
-home, environment or network is there. Where that can't be had, nothing is run.
+bubblewrap gives the script its own process, user, network and mount namespaces. Only the lab is reachable on that
+network. The host's installed programs are mounted read-only, and all writable directories are in memory. The user's
+home directory, environment and network are not accessible. If no sandbox can be created, the script does not run.
 """
 
 from __future__ import annotations
@@ -26,29 +26,29 @@ from harness.addons.lab.state_dirs import KUBECONFIG, MODULE, PLUGIN, install, l
 from harness.errors import BadInput
 
 API, CLOCK = 6443, 6444
-"""Ports in the sandbox's own network."""
+"""The ports of the API server and the clock in the sandbox's network namespace."""
 
 ENDS_WITHIN = 10.0
-"""Seconds that the killed processes of a sandbox get to end."""
+"""The timeout for the sandbox's processes to exit after they are killed, in seconds."""
 
 MEMORY = 256 * 1024**2
-"""Bytes that may be written to each of its directories."""
+"""The size limit of each tmpfs directory, in bytes."""
 
 SHOWN = (
     *("/etc/alternatives", "/etc/group", "/etc/ld.so.cache", "/etc/ld.so.conf", "/etc/ld.so.conf.d", "/etc/localtime"),
     *("/etc/nsswitch.conf", "/etc/passwd", "/etc/ssl/certs", "/etc/ssl/openssl.cnf"),
 )
-"""What programs need of /etc; the rest of it may hold secrets."""
+"""The paths in /etc that programs need. The rest of /etc is hidden because it may contain secrets."""
 
 OUTSIDE = (
     *("aws", "az", "crictl", "ctr", "curl", "docker", "etcdctl", "gcloud", "govc", "halt", "ipmitool", "iptables"),
     *("kubeadm", "nerdctl", "nft", "openstack", "pdsh", "podman", "poweroff", "pssh", "reboot", "scp", "service"),
     *("shutdown", "systemctl", "talosctl", "terraform", "virsh"),
 )
-"""Programs that act on machines which a lab does not have. Whether they are installed or not, the lab refuses them."""
+"""Programs that act on infrastructure that the lab does not model. The lab rejects them even if they are installed."""
 
 RUN_ANOTHER = ("env", "flock", "nice", "nohup", "setsid", "stdbuf", "timeout", "xargs")
-"""Programs that start the program which their arguments name."""
+"""Wrapper programs that run the command given in their arguments."""
 
 INSTALL = "apt-get install bubblewrap"
 ANSIBLE = {
@@ -57,11 +57,11 @@ ANSIBLE = {
     "ANSIBLE_INVENTORY": "/lab/inventory",
     "ANSIBLE_PIPELINING": "1",
 }
-"""Settings: one node after the other, each by the program ssh."""
+"""Ansible settings that run tasks on one node at a time, through the ssh program."""
 
 
 def unavailable() -> str:
-    """Why nothing can be run here; "" if it can."""
+    """Return the reason why no sandbox can be created on this machine, or "" if one can."""
     if sys.platform != "linux":
         return "it needs Linux"
     if shutil.which("bwrap") is None:
@@ -71,14 +71,14 @@ def unavailable() -> str:
 
 
 def require() -> None:
-    """Raises :class:`BadInput` where there is no sandbox."""
+    """Raise :class:`BadInput` if no sandbox can be created."""
     why = unavailable()
     if why:
         raise BadInput("there is no sandbox here, and nothing is run without one", why=why, todo=INSTALL)
 
 
 def _walls() -> list[str]:
-    """bubblewrap, and what is the same for every script."""
+    """Return the bubblewrap command with the options that all sandboxes share."""
     found = [shutil.which("bwrap") or "bwrap", "--unshare-all", "--uid", "0", "--gid", "0", "--cap-drop", "ALL"]
     found += ["--die-with-parent", "--new-session", "--hostname", "lab", "--clearenv"]
     found += ["--ro-bind", "/usr", "/usr"]
@@ -96,22 +96,25 @@ def _walls() -> list[str]:
 
 @dataclass(frozen=True, slots=True)
 class Sandbox:
-    """A script that is about to run. ``sockets`` are where the lab is to answer: API and clock."""
+    """A sandbox whose script is ready to start. The lab must serve the API and the clock on ``sockets``."""
 
     process: subprocess.Popen[bytes]
     sockets: tuple[socket.socket, ...]
     channel: socket.socket
     kubectls: set[str] = field(default_factory=set)
-    """The ids of the kubectl processes that ran at the last look: they have a clock of their own."""
+    """The IDs of the kubectl processes found by the last poll. kubectl does not use the cluster's clock."""
 
     def begin(self) -> None:
-        """Let it run."""
+        """Start the script."""
         self.channel.sendall(b"!")
 
     def kill(self) -> None:
-        """End it now. A killed bubblewrap would take its processes along only a moment later, in which a program may
-        get its answer and go on. So its child is killed: the first process of the namespace, which ends after all
-        others (pid_namespaces(7)), and bubblewrap after that."""
+        """Kill all processes in the sandbox immediately.
+
+        Killing bubblewrap first would leave a short window in which a program could receive a response and continue.
+        Instead, kill its child, which is the init process of the PID namespace and exits after all others
+        (pid_namespaces(7)). Then kill bubblewrap.
+        """
         if self.process.poll() is None:
             with suppress(OSError, subprocess.TimeoutExpired):
                 for child in _read(f"/proc/{self.process.pid}/task/{self.process.pid}/children").split():
@@ -122,15 +125,17 @@ class Sandbox:
 
 
 def rest(boxes: Sequence[Sandbox]) -> int | None:
-    """How often any thread in these sandboxes has run, if all wait for something now; None if one does not. Who finds
-    the same number again knows that none has run meanwhile."""
+    """Return the total scheduling count of the sandboxes' threads if all are idle, and None otherwise.
+
+    If two calls return the same number, no thread ran between them.
+    """
     turns = 0
     for box in boxes:
         if box.process.poll() is not None:
             return None
         processes = [str(box.process.pid)]
         box.kubectls.clear()
-        for process in processes:  # grows
+        for process in processes:  # The list grows during iteration.
             try:
                 for thread in os.listdir(f"/proc/{process}/task"):
                     place = f"/proc/{process}/task/{thread}"
@@ -141,16 +146,20 @@ def rest(boxes: Sequence[Sandbox]) -> int | None:
                         return None
                     turns += int(_read(f"{place}/schedstat").split()[2])
                     processes += _read(f"{place}/children").split()
-            except OSError:  # it has just ended
+            except OSError:  # The process has just exited.
                 return None
     return turns if boxes else None
 
 
 @contextmanager
 def opened(folder: Path, command: Sequence[str], shown: Sequence[str], output: int) -> Iterator[Sandbox]:
-    """``command`` in a sandbox, which ends with the ``with`` block. ``folder`` is the lab's, with a kubeconfig for
-    port :data:`API` and Ansible's inventory; ``shown`` are bubblewrap's options for what else is there; ``output`` is
-    where it prints."""
+    """Create a sandbox for ``command``, and kill it at the end of the ``with`` block.
+
+    Args:
+        folder: The lab's directory, with a kubeconfig for port :data:`API` and an Ansible inventory.
+        shown: Additional bubblewrap options, such as mounts.
+        output: The file descriptor for stdout and stderr.
+    """
     ours, theirs = socket.socketpair()
     with ours, theirs:
         inside = _prepared(folder)
@@ -166,18 +175,19 @@ def opened(folder: Path, command: Sequence[str], shown: Sequence[str], output: i
                 raise BadInput("the sandbox did not start", why="see what it printed", todo=INSTALL)
             yield Sandbox(process, tuple(socket.socket(fileno=number) for number in numbers), ours)
         finally:
-            process.kill()  # with it go all processes of its namespace
+            process.kill()  # This also kills all processes in its namespace.
             process.wait()
 
 
 def _prepared(folder: Path) -> list[str]:
-    """Options that show the lab's own files, and the Python that runs here with the package kubernetes."""
+    """Write the lab's helper files, and return options that mount them, Python and the kubernetes package."""
     place, programs = folder / "inside", folder / "programs"
     for path in (place, programs, place / "ansible"):
         path.mkdir(exist_ok=True)
     for name in ("enter.py", MODULE, "sitecustomize.py", "lines.sh"):
         (place / name).write_text(own(name), encoding="utf-8")
-    (place / "shell.mk").write_text("SHELL = /bin/bash\n", encoding="utf-8")  # make then starts no program by itself
+    # Force make to run every command through the shell.
+    (place / "shell.mk").write_text("SHELL = /bin/bash\n", encoding="utf-8")
     (place / "ansible" / "ansible_lines.py").write_text(own("ansible_lines.py"), encoding="utf-8")
     texts = {f"long_{name}": launcher(name, "/lab/inside") for name in ("sleep", "ssh")}
     texts["limited_kubectl"] = launcher("limited_kubectl", "/lab/inside")
@@ -194,7 +204,7 @@ def _prepared(folder: Path) -> list[str]:
     texts |= dict.fromkeys(("cp", "ls", "mv", "ovsdb-tool", "rm"), own("typed_here"))
     texts |= dict.fromkeys(("lacking", *OUTSIDE), own("lacking"))
     texts |= dict.fromkeys(filter(shutil.which, RUN_ANOTHER), own("runs_another"))
-    texts["sh"] = '#!/bin/bash\nexec /bin/bash "$@"\n'  # only bash tells its lines, and what it does not find
+    texts["sh"] = '#!/bin/bash\nexec /bin/bash "$@"\n'  # Only bash reports line numbers and missing commands.
     install(texts, programs)
     kubectl = os.path.realpath(shutil.which("kubectl") or "/usr/bin/kubectl")
     paths = (
@@ -231,14 +241,14 @@ def _prepared(folder: Path) -> list[str]:
 
 
 def environment(program: Path) -> list[str]:
-    """The directories that ``program`` needs if it is in a virtual environment: that one, and Python's."""
+    """Return the virtual environment of ``program`` and its base Python directory, or [] if it has none."""
     settings = program.parent.parent / "pyvenv.cfg"
     home = re.search(r"^home\s*=\s*(.+)$", settings.read_text(), re.MULTILINE) if settings.is_file() else None
     return [str(settings.parent), str(Path(home[1]).parent)] if home else []
 
 
 def _read(path: str) -> str:
-    """A file of proc(5): this is asked hundreds of times a second."""
+    """Read a proc(5) file with low-level I/O, because this runs hundreds of times per second."""
     file = os.open(path, os.O_RDONLY)
     try:
         return os.read(file, 4096).decode(errors="replace")

@@ -1,4 +1,4 @@
-"""Time for a script that runs by itself: the cluster's clock goes on when the script waits, and only then."""
+"""The clock for a sandboxed script. Cluster time advances only while the script waits or sends requests."""
 
 from __future__ import annotations
 
@@ -14,45 +14,52 @@ from harness.addons.lab.clock import STEP, PlayedTimes, Times
 from harness.executors.sim.executor import SimulatedExecutor
 
 LOOK = 0.003
-"""Seconds between two looks whether the script waits, while it may wait for cluster time."""
+"""The interval in seconds between idle checks while the script may be waiting for cluster time."""
 
 SELDOM = 0.015
-"""Seconds between two looks at a script that does not wait for cluster time."""
+"""The interval in seconds between idle checks while the script is not waiting for cluster time."""
 
 SETTLES = 0.15
-"""Seconds for which a client that is still connected has to rest after a request before cluster time goes on: kubectl
-looks every 0.1 s, by its own clock, whether its cache is filled (client-go, tools/cache)."""
+"""The time in seconds for which a connected client must be idle after a request before cluster time advances.
+
+kubectl checks every 0.1 s of wall-clock time whether its cache has synced (client-go, tools/cache).
+"""
 
 SETTLES_WITHIN = 3.0
-"""Seconds after a request from which on cluster time goes on all the same: some clients never rest for so long."""
+"""The maximum wait in seconds for a client to settle after a request, because some clients are never idle for long."""
 
 LOOKS = 3
-"""Looks in a row that must find the script waiting before cluster time goes on."""
+"""The number of consecutive checks that must find the script idle before cluster time advances."""
 
 LEAP = 30.0
-"""Cluster seconds that pass at once where nobody watches."""
+"""The size of a time step when no client is watching, in cluster seconds."""
 
 AT_ONCE = 60.0
-"""Cluster seconds after which it is seen whether somebody still waits."""
+"""The maximum advance before checking whether the script is still waiting, in cluster seconds."""
 
 OWN = 0.3
-"""Seconds after which a script that waits for nobody we know is taken to sleep in a way of its own."""
+"""The idle time in seconds after which a script with no known wait is assumed to be sleeping by other means."""
 
 
 class DrivenTimes(PlayedTimes):
-    """``rests`` says whether the script waits: None if not, and the same number as long as it does. ``connected`` says
-    whether a client is there, ``watched`` whether one wants to see every change; ``version`` changes when something
-    has."""
+    """A clock that advances cluster time when the sandboxed script is idle.
+
+    Attributes:
+        rests: Returns None if the script is running, or a number that stays the same while it is idle.
+        connected: Returns whether a client is connected.
+        watched: Returns whether a client needs to see every change.
+        version: Returns a number that changes when an object changes.
+    """
 
     def __init__(self, cluster: SimulatedExecutor, *, in_turn: bool = False) -> None:
-        """``in_turn``: of requests that come at once, one is answered after the other, always in the same order."""
+        """Create the clock. With ``in_turn``, concurrent requests are handled one by one in a deterministic order."""
         super().__init__(cluster)
         self.rests: Callable[[], int | None] = lambda: None
         self.connected: Callable[[], bool] = lambda: False
         self.watched: Callable[[], bool] = lambda: False
         self.version: Callable[[], int] = lambda: 0
         self.until = math.inf
-        """On the simulated Kubernetes' clock: there time stands still."""
+        """The simulated Kubernetes time at which the clock stops."""
         self.in_turn = in_turn
         self._requests = 0
         self._waiting: list[tuple[str, int, asyncio.Future[None]]] = []
@@ -60,7 +67,7 @@ class DrivenTimes(PlayedTimes):
         self._lookers: list[tuple[Callable[[], bool], asyncio.Future[None]]] = []
 
     def show(self, path: Path) -> None:
-        """Keep the time in a file, where programs in a sandbox read it."""
+        """Publish the current time in a memory-mapped file that sandboxed programs can read."""
         path.write_bytes(bytes(8))
         with path.open("r+b") as file:
             shown = mmap.mmap(file.fileno(), 8)
@@ -108,7 +115,7 @@ class DrivenTimes(PlayedTimes):
         asked = rests_since = loop.time()
         settled = False
         while True:
-            while self._sleepers and self._sleepers[0][3].done():  # nobody waits for it any more
+            while self._sleepers and self._sleepers[0][3].done():  # Drop cancelled waits.
                 heapq.heappop(self._sleepers)
             awaited = bool(self._waiting or self._lookers) or self.watched()
             awaited = awaited or any(not limit for _, _, limit, _ in self._sleepers)
@@ -119,7 +126,7 @@ class DrivenTimes(PlayedTimes):
             if rests is None or rests != before[1]:
                 rests_since, looks, before = loop.time(), 0, (self._requests, rests or 0)
                 continue
-            looks += 1  # a client that has just sent something, or has its answer on the way, waits for a moment only
+            looks += 1  # A client is briefly idle after each request, so a single idle check is not enough.
             settled = settled or loop.time() - rests_since >= SETTLES or loop.time() - asked >= SETTLES_WITHIN
             if self.connected() and not settled:
                 continue
@@ -133,7 +140,7 @@ class DrivenTimes(PlayedTimes):
                 self._pass(STEP)
 
     def _go_on(self) -> None:
-        """To the next moment at which somebody who waits may have something to do."""
+        """Advance to the next time at which a waiting program may be able to continue."""
         latest = self._cluster.kube.now() + AT_ONCE
         wanted = min(self._sleepers[0][0], latest) if self._sleepers else latest
         before = self.version()
@@ -152,6 +159,6 @@ class DrivenTimes(PlayedTimes):
 
 
 def _end(waiting: asyncio.Future[None]) -> None:
-    """Unless nobody waits any more."""
+    """Complete a future unless it is already done or cancelled."""
     if not waiting.done():
         waiting.set_result(None)

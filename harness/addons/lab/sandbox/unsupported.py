@@ -1,4 +1,4 @@
-"""What a lab could not do for a script, and what its run is worth without that."""
+"""Detect commands that the lab does not support, and assess whether they affect the result of a script's run."""
 
 from __future__ import annotations
 
@@ -31,16 +31,16 @@ _LOOKS = re.compile(
     r"|helm (list|ls|status|get|history|search|show|template|diff)\b"
     r"|curl (?!(?i:.*(reset|reboot|restart|power|shutdown|stop|terminate|delete|patch|put\b))))"
 )
-"""Commands that change nothing, whatever their answer. A message that curl sends to a chat is one of them."""
+"""Commands that do not change the cluster. This includes curl requests such as chat notifications."""
 _WITH_KIND = ("annotate", "delete", "describe", "edit", "get", "label", "patch", "scale", "wait")
 _OTHER_VERBS = (
     *("api-resources", "api-versions", "apply", "auth", "cluster-info", "config", "cordon", "cp", "create", "diff"),
     *("drain", "events", "exec", "explain", "ko", "kustomize", "logs", "plugin", "replace", "rollout", "set", "taint"),
     *("autoscale", "completion", "expose", "top", "uncordon", "version"),
 )
-"""Verbs of kubectl that a lab carries out, or refuses by itself."""
+"""Other kubectl subcommands that the lab either supports or rejects through its API server."""
 _IDLE_POD = re.compile(r"(?!.*(?:nsenter|chroot))(?:(?!.* -- ).*|.* -- (?:(?:ba)?sh -c )?(?:sleep|tail|ping) [^;&|]*)")
-"""A pod of ``run`` or ``debug`` that changes nothing by itself: in a lab its command is not run."""
+"""A ``run`` or ``debug`` command whose pod changes nothing by itself. The lab does not run the pod's command."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -55,11 +55,11 @@ class Refused:
     changes: bool
     decides: bool
     file: str = ""
-    """The file that has ``line``, if that is one which the program calls."""
+    """The file that contains ``line``, if it is a file that the program calls."""
 
 
 def beyond(words: Sequence[str], known: Iterable[Resource]) -> str:
-    """Why ``kubectl WORDS`` can't work in a lab that has the ``known`` kinds of objects; "" if it may."""
+    """Return why ``kubectl WORDS`` cannot work in a lab with the ``known`` resources, or "" if it may work."""
     verb, named, *_ = [*(part for part in kubectl.parts(words) if isinstance(part, str)), "", ""]
     is_idle = verb in ("run", "debug") and _IDLE_POD.fullmatch(" ".join(words)) is not None
     if verb not in ("", *_WITH_KIND, *_OTHER_VERBS) and not is_idle:
@@ -71,7 +71,10 @@ def beyond(words: Sequence[str], known: Iterable[Resource]) -> str:
 
 
 def judged(asked: Asked, script: Sequence[str], *, shell: bool) -> Refused:
-    """``asked``, which the lab refused, with what hangs on it. ``shell``: the script's lines are those of a shell."""
+    """Assess whether the unsupported request ``asked`` is a change, and whether the script may use its result.
+
+    ``shell`` indicates that ``script`` is a shell script.
+    """
     line = next(iter(asked.lines), 0)
     nodes, commands = [grammar.parse("\n".join(script)).root_node] if shell else [], []
     while nodes:
@@ -87,7 +90,7 @@ _SHOWS = re.compile(r"(grep|egrep|head|tail|sort|column|cut|wc|jq|cat)\b")
 
 
 def _is_used(node: Node) -> bool:
-    """Whether anything but a person may read what a statement prints, or its exit code."""
+    """Return whether the script may use the output or exit code of a statement, instead of only displaying it."""
     above, after = node.parent, node.next_named_sibling
     while after is not None and after.type == "comment":
         after = after.next_named_sibling

@@ -1,4 +1,4 @@
-"""The API server of a lab, on 127.0.0.1: a thread of its own, with an address, a certificate and a token of its own."""
+"""The lab's API server, which listens on 127.0.0.1 in a separate thread, with its own port, certificate and token."""
 
 from __future__ import annotations
 
@@ -46,34 +46,37 @@ from harness.errors import OvnswapError
 T = TypeVar("T")
 
 NAME = "ovnswap-lab"
-"""Of the cluster and of its only user, in the kubeconfig."""
+"""The name of the cluster and of its only user in the kubeconfig."""
 
 VERBS = {"GET": "get", "POST": "create", "PUT": "update", "PATCH": "patch", "DELETE": "delete"}
 MADE_BY_PUT = (resources.ENDPOINTS, resources.EVENTS, resources.LEASES, resources.SERVICES)
-"""A PUT makes such an object if it is not there."""
+"""Resources for which a PUT creates the object if it does not exist."""
 TURNS = 5
-"""Turns of the event loop in which watchers get a change, before its answer is sent. kube-ovn-controller reads its own
-write from its cache a few milliseconds later, and never starts if it is not there (pkg/controller/init.go)."""
+"""The number of event loop iterations that watches get to deliver a change before the response is sent.
+
+kube-ovn-controller reads its own write from its cache a few milliseconds later, and fails to start if the write is
+missing (pkg/controller/init.go).
+"""
 SHELLS = (["sh"], ["bash"], ["/bin/sh"], ["/bin/bash"])
 
 
 class ApiServer(Changes):
-    """Serves ``cluster`` until it is closed; nobody else may touch the cluster but through :meth:`do`."""
+    """An API server for ``cluster``. Until it is closed, other code may access the cluster only through :meth:`do`."""
 
     def __init__(self, cluster: LabCluster, speed: float = 1.0, times: Times | None = None) -> None:
-        """``times``: how cluster time passes, if not ``speed`` times as fast as ours."""
+        """Start the server. ``times`` replaces the default clock, which runs at ``speed`` times wall-clock time."""
         super().__init__(cluster, times or times_of(cluster, speed))
         self.access = Access(cluster.kube.store, NAME)
         self.token = self.access.token
-        """It has all rights."""
+        """A token with full permissions."""
         self._restricted = False
         self.port = 0
         self.own: dict[str, Callable[[Any], Any]] = {}
-        """Questions that are no Kubernetes: below /lab, by name."""
+        """The handlers of the lab's own endpoints under /lab, by name."""
         self._authority = trustme.CA()
         with cluster.guard():
             self.objects = Objects(cluster, self.times, self._authority.cert_pem.bytes().decode())
-            """All that it has; only to be looked at between two requests."""
+            """The object store. Access it only between two requests."""
         self._requests = Requests(self.objects)
         self._secure = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
         self._authority.issue_cert(HOST, "localhost").configure_cert(self._secure)
@@ -96,7 +99,7 @@ class ApiServer(Changes):
 
     @property
     def unknown(self) -> dict[str, dict[Called, float]]:
-        """What somebody asked for and this lab does not have."""
+        """The requests that the lab received but does not support."""
         return self._containers.unknown
 
     @property
@@ -105,22 +108,22 @@ class ApiServer(Changes):
 
     @property
     def connections(self) -> int:
-        """How many clients are connected."""
+        """The number of open client connections."""
         return len(self._runner.server.connections) if self._runner is not None and self._runner.server else 0
 
     def identity(self) -> str:
-        """The UID of the namespace kube-system, by which clusters are told apart."""
+        """Return the UID of the kube-system namespace, which identifies the cluster."""
         uid: str = self.do(lambda: self.objects.get(resources.NAMESPACES, "", "kube-system")["metadata"]["uid"])
         return uid
 
     def close(self) -> None:
-        """Safe to call twice."""
+        """Stop the server. It is safe to call this more than once."""
         if self._thread.is_alive():
             self._loop.call_soon_threadsafe(self._stopping.set)
             self._thread.join()
 
     def do(self, act: Callable[[], T]) -> T:
-        """Call ``act`` between two requests, with the cluster at the present, and return what it returns."""
+        """Advance the cluster to the current time, call ``act`` between two requests, and return its result."""
 
         async def now() -> T:
             self.times.advance()
@@ -131,12 +134,15 @@ class ApiServer(Changes):
         return asyncio.run_coroutine_threadsafe(now(), self._loop).result()
 
     def cluster_time(self, when: float) -> float:
-        """What :meth:`LabCluster.now` was at ``when``, in seconds since 1970."""
+        """Convert ``when``, in seconds since the epoch, to the time scale of :meth:`LabCluster.now`."""
         return self.times.at(when) - (self.cluster.kube.now() - self.cluster.now())
 
     def answer_on(self, api: socket.socket, clock: socket.socket) -> None:
-        """Answer in another network too, on sockets that were opened there: as API server, and to the programs of a
-        sandbox, which want to know the time, when so many cluster seconds are over, or what kubectl would say."""
+        """Also listen on two sockets that were opened in a sandbox's network namespace.
+
+        ``api`` serves the Kubernetes API. ``clock`` lets the sandboxed programs read the time, wait in cluster time,
+        and run the in-process kubectl.
+        """
         api.setblocking(False)
         clock.setblocking(False)
 
@@ -148,15 +154,18 @@ class ApiServer(Changes):
         asyncio.run_coroutine_threadsafe(listen(), self._loop).result()
 
     async def _help(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        """``sleep SECONDS`` and ``limit SECONDS`` are answered when these are over; ``kubectl COUNT LINE...``, with so
-        many words that each end with a zero, by what it says; ``call COUNT LINE...``, ``lacking COUNT LINE...`` and
-        ``now 0`` at once, by the time."""
+        """Handle one request from a sandboxed program.
+
+        - ``sleep SECONDS`` and ``limit SECONDS`` get a reply after that many cluster seconds.
+        - ``kubectl COUNT LINE...`` is followed by COUNT NUL-terminated arguments, and gets kubectl's result.
+        - ``call COUNT LINE...``, ``lacking COUNT LINE...`` and ``now 0`` immediately get the current time.
+        """
         ends = ConnectionError, ValueError, EOFError, asyncio.LimitOverrunError, asyncio.CancelledError
         with closing(writer), suppress(*ends):
             word, number, *lines = (await reader.readline()).decode().split()
             if word in ("kubectl", "call", "lacking"):
                 typed = [(await reader.readuntil(b"\0"))[:-1].decode() for _ in range(int(number))]
-                if lines != ["ko"]:  # not by the plugin
+                if lines != ["ko"]:  # Do not record the plugin's internal calls.
                     self.remember(["kubectl", *typed] if word == "kubectl" else typed, lines)
             if word == "lacking":
                 self._containers.note(f"{shlex.join(typed)}: not in this lab")
@@ -179,15 +188,18 @@ class ApiServer(Changes):
             done.cancel()
 
     async def _typed(self, words: list[str]) -> bytes:
-        """A line with the exit code and the lengths of output, errors and later output, and these; "real" for what is
-        left to the real one."""
-        if self._restricted:  # the quick one asks for no rights
+        """Run the in-process kubectl and encode its result, or return "real" if the real kubectl is needed.
+
+        The first line holds the exit code and the lengths of stdout, stderr and the delayed output. The three outputs
+        follow.
+        """
+        if self._restricted:  # The in-process kubectl does not enforce RBAC.
             return b"real\n"
         try:
             answer: Answer = await self._kubectl.answer(words)
         except Unsure:
             from harness.addons.lab.sandbox.unsupported import (
-                beyond,  # it loads the gate and lint, which practising does not need
+                beyond,  # Import lazily: this loads the gate and lint, which a practice session does not need.
             )
 
             if why := beyond(words, self.objects.resources):
@@ -197,18 +209,24 @@ class ApiServer(Changes):
         return f"{answer.code} {' '.join(str(len(one)) for one in said)}\n".encode() + b"".join(said)
 
     def token_for(self, namespace: str, name: str) -> str:
-        """A token with just the rights of the ServiceAccount ``name``: those that the lab's Roles, ClusterRoles and
-        their bindings give it at the time of each request. The account need not be there yet.
+        """Return a token that has only the permissions of the ServiceAccount ``name``.
 
-        Give it to a controller as the file ``token`` of its pod, or by ``write_kubeconfig(path, port, token)``. What it
-        may not do is answered with 403 in Kubernetes' words, and noted in ``access.refused``. From now on kubectl in a
-        sandbox is always the real program, which goes by its kubeconfig."""
+        The lab's Roles, ClusterRoles and bindings are evaluated for each request. The ServiceAccount does not need to
+        exist yet.
+
+        Pass the token to a controller as its pod's ``token`` file, or with ``write_kubeconfig(path, port, token)``. A
+        denied request gets Kubernetes' 403 response and is recorded in ``access.refused``. After this call, a sandbox
+        always uses the real kubectl, which authenticates with its kubeconfig.
+        """
         self._restricted = True
         return self.access.token_for(namespace, name)
 
     def write_kubeconfig(self, path: Path, port: int = 0, token: str = "") -> None:
-        """The file with which clients find this server, where it has ``port``; only its owner may read it. It gives all
-        rights, unless ``token`` is one of :meth:`token_for`."""
+        """Write a kubeconfig for this server that only its owner can read.
+
+        ``port`` overrides the server's port. The file grants full permissions unless ``token`` is from
+        :meth:`token_for`.
+        """
         url = f"https://{HOST}:{port or self.port}"
         self._authority.cert_pem.write_to_path(str(path.with_suffix(".crt")))
         authority = base64.b64encode(self._authority.cert_pem.bytes()).decode()
@@ -223,7 +241,7 @@ class ApiServer(Changes):
         with os.fdopen(os.open(path, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600), "w") as file:
             json.dump(found, file, indent=1)
 
-    # -- its life ---------------------------------------------------------------------------------------------------
+    # -- lifecycle ----------------------------------------------------------------------------------------------------
 
     def _run(self) -> None:
         asyncio.set_event_loop(self._loop)
@@ -246,7 +264,7 @@ class ApiServer(Changes):
         await self._stopping.wait()
         await runner.cleanup()
         clock.cancel()
-        left = asyncio.all_tasks() - {asyncio.current_task()}  # of programs that were broken off
+        left = asyncio.all_tasks() - {asyncio.current_task()}  # Interrupted programs may have left tasks behind.
         for task in left:
             task.cancel()
         await asyncio.gather(*left, return_exceptions=True)
@@ -257,19 +275,19 @@ class ApiServer(Changes):
     async def _guarded(
         self, request: web.Request, handler: Callable[[web.Request], Awaitable[web.StreamResponse]]
     ) -> web.StreamResponse:
-        """Who has no token gets nothing; what is refused is said as an API server says it."""
+        """Authenticate and handle a request, and convert errors to Kubernetes Status responses."""
         try:
             said = request.headers
             other = said.get("Impersonate-User", ""), said.getall("Impersonate-Group", [])
             request[_USER] = self.access.user(said.get("Authorization", ""), *other)
-            is_group = re.fullmatch("/apis/[^/]+/[^/]+", request.path)  # clients ask for all groups at once
+            is_group = re.fullmatch("/apis/[^/]+/[^/]+", request.path)  # Clients discover all groups concurrently.
             await self.times.turn(f"{request.method} {request.path_qs}", takes_time=not is_group)
             answer = await handler(request)
             self._carried_out(request)
             if self.times.in_turn and not answer.prepared:
-                answer.headers["Date"] = formatdate(self.times.now(), usegmt=True)  # clients set their clocks by it
+                answer.headers["Date"] = formatdate(self.times.now(), usegmt=True)  # Clients set their clocks from it.
             return answer
-        except ConnectionResetError:  # the answer is to be lost
+        except ConnectionResetError:  # Drop the connection to simulate a lost response.
             if request.transport is not None:
                 request.transport.abort()
             return web.Response()
@@ -281,7 +299,7 @@ class ApiServer(Changes):
             return web.json_response(answers.bad(str(error)).status, status=400)
 
     def _carried_out(self, request: web.Request) -> None:
-        """Call ``after_change`` once if it was a change."""
+        """Call ``after_change`` if the request was a change, at most once per request."""
         asked = request.get(_ASKED)
         if asked is not None:
             request[_ASKED] = None
@@ -324,9 +342,9 @@ class ApiServer(Changes):
         )
         act = _act(request, about, wanted)
         self.access.check(request[_USER], act)
-        if about.part == "exec" and self.cluster.spec.versions.kubernetes >= (1, 35):  # also by WebSocket (KEP-4006)
+        if about.part == "exec" and self.cluster.spec.versions.kubernetes >= (1, 35):  # WebSockets too (KEP-4006).
             self.access.check(request[_USER], act._replace(verb="create"))
-        if about.namespace == SHELLS_OF_NODES and about.name and not about.part:  # kubectl looks at it before an exec
+        if about.namespace == SHELLS_OF_NODES and about.name and not about.part:  # kubectl gets the pod before an exec.
             pod = {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": about.name, "namespace": SHELLS_OF_NODES}}
             return web.json_response(pod | {"spec": {"containers": [{"name": "node"}]}, "status": {"phase": "Running"}})
         if about.part == "exec":
@@ -367,7 +385,7 @@ class ApiServer(Changes):
         return web.json_response(answer, status=code, headers=warnings)
 
     async def _changed(self, request: web.Request, about: Target, wanted: Wanted) -> tuple[int, Object]:
-        """(HTTP code, the object) of a request that changes something."""
+        """Handle a write request, and return the HTTP status code and the response object."""
         text = await request.read()
         may_create = request.content_type == APPLY or (request.method == "PUT" and about.resource in MADE_BY_PUT)
         creates = may_create and not about.part and not self._requests.exists(about)
@@ -399,7 +417,7 @@ class ApiServer(Changes):
         if asked.number:
             request[_ASKED] = asked
 
-    # -- answers that take their time ---------------------------------------------------------------------------------
+    # -- streaming responses ------------------------------------------------------------------------------------------
 
     async def _watch(self, request: web.Request, about: Target, wanted: Wanted) -> web.StreamResponse:
         response = web.StreamResponse(headers={"Content-Type": "application/json"})
@@ -492,14 +510,14 @@ _USER = web.RequestKey[User]("user", User)
 
 
 async def _body(request: web.Request) -> Any:
-    """JSON, YAML, or what clients in Go send."""
+    """Decode a request body from JSON, YAML or the protobuf format that Go clients send."""
     text = await request.read()
     if text.startswith(protobuf.MAGIC):
         try:
             return protobuf.read(text)
         except (ValueError, TypeError, AttributeError, OverflowError) as error:
             raise Refusal(415, "UnsupportedMediaType", f"this lab can't read {error}: send JSON") from None
-    if text and not re.search("json|yaml|octet-stream", request.content_type):  # the last: no type was named
+    if text and not re.search("json|yaml|octet-stream", request.content_type):  # octet-stream: no type was given.
         raise Refusal(
             415, "UnsupportedMediaType", "the body of the request was in an unknown format: send JSON or YAML"
         )
@@ -510,7 +528,7 @@ async def _body(request: web.Request) -> Any:
 
 
 def _act(request: web.Request, about: Target, wanted: Wanted) -> Act:
-    """What a role has to allow (k8s.io/apiserver, pkg/endpoints/request/requestinfo.go)."""
+    """Return the RBAC attributes of a request (k8s.io/apiserver, pkg/endpoints/request/requestinfo.go)."""
     verb, name = VERBS.get(request.method, request.method.lower()), about.name
     if verb == "get" and wanted.is_true("watch"):
         verb = "watch"

@@ -1,5 +1,8 @@
-"""What a client asks before it does anything: the server's release, its resources, and their OpenAPI documents. By
-these documents clients check and merge what they apply, and ``kubectl explain`` names fields."""
+"""Serve the discovery endpoints: the server version, the API resources and the OpenAPI documents.
+
+Clients use the OpenAPI documents to validate and merge the objects that they apply, and ``kubectl explain`` uses them
+to list fields.
+"""
 
 from __future__ import annotations
 
@@ -14,14 +17,14 @@ from harness.addons.lab.kube.objects import Objects
 from harness.addons.lab.kube.requests import APPLY, POINTERS
 
 PARAMETERS = ("dryRun", "fieldManager", "fieldValidation", "force")
-"""kubectl looks for them before it sends them."""
+"""Query parameters that kubectl sends only if the OpenAPI document lists them."""
 KIND = "x-kubernetes-group-version-kind"
 _INFO = {"title": "Kubernetes", "version": "lab"}
 GROUPS_OF_PARTS = {"Eviction": "policy", "Scale": "autoscaling", "TokenRequest": "authentication.k8s.io"}
 
 
 def answer(objects: Objects, words: list[str]) -> Object | None:
-    """The answer to the URL with these ``words``; None if it is about something else."""
+    """Return the response for the path segments ``words``, or None if they are not a discovery endpoint."""
     known, (major, minor) = objects.resources, objects.release
     match words:
         case ["version"]:
@@ -66,7 +69,7 @@ def answer(objects: Objects, words: list[str]) -> Object | None:
 
 
 def version_3(objects: Objects, root: str) -> Object | None:
-    """The document of the group whose URLs begin with ``root``; None if there is no such group."""
+    """Return the OpenAPI v3 document for the API group under ``root``, or None if the group does not exist."""
     found = [one for one in objects.resources if one.root == root]
     if not found:
         return None
@@ -81,7 +84,7 @@ def version_3(objects: Objects, root: str) -> Object | None:
 
 
 def version_2(objects: Objects) -> Object:
-    """The one document that kubectl asks for up to 1.26, and Helm."""
+    """Return the OpenAPI v2 document, which Helm and kubectl up to 1.26 request."""
     words = [{"name": name, "in": "query", "type": "string"} for name in PARAMETERS]
     paths = _paths(objects.resources, lambda _one: {"parameters": words})
     types = _types(objects, objects.resources, older=True)
@@ -102,14 +105,17 @@ def _paths(known: Iterable[Resource], patch: Callable[[Resource], Object]) -> Ob
 
 
 def _types(objects: Objects, known: Iterable[Resource], *, older: bool) -> Object:
-    """The types of these resources and all that they refer to. ``older``: for OpenAPI 2, which has no choice of types
-    and no open objects (apiextensions, pkg/controller/openapi/v2)."""
+    """Return the schemas of the ``known`` resources and of all types that they reference.
+
+    ``older`` converts them to OpenAPI v2, which has no union types and no open objects (apiextensions,
+    pkg/controller/openapi/v2).
+    """
     recorded, found = schemas.recorded(objects.release), dict[str, Object]()
 
     def written(schema: Object) -> Object:
         name = schema.get("$ref", "")
         if name and name not in found:
-            found[name] = {}  # it may refer to itself
+            found[name] = {}  # A placeholder stops the recursion for self-referencing types.
             found[name] = written(recorded["types"][name])
         new = {key: part for key, part in schema.items() if key != "default" or part != {}}
         if older and (schema.get("x-kubernetes-preserve-unknown-fields") or schema.get("nullable")):
@@ -139,11 +145,11 @@ def _types(objects: Objects, known: Iterable[Resource], *, older: bool) -> Objec
     return found
 
 
-# -- version 2 as protocol buffers (google/gnostic-models, openapiv2/OpenAPIv2.proto) ----------------------------------
+# -- OpenAPI v2 as protobuf (google/gnostic-models, openapiv2/OpenAPIv2.proto) ----------------------------------------
 
 
 def packed(objects: Objects) -> bytes:
-    """What :func:`version_2` gives, as clients in Go ask for it."""
+    """Encode the :func:`version_2` document as protobuf, which Go clients request."""
     document = version_2(objects)
     words = (_field(3, _field(2, "query") + _field(4, name)) for name in PARAMETERS)
     asked = b"".join(_field(8, _field(1, _field(2, one))) for one in words)

@@ -1,6 +1,6 @@
-"""An event loop that holds a cluster's guard whenever it does something, and lets go of it while it waits.
+"""An event loop that holds the cluster's guard while it runs callbacks, and releases it while it waits for I/O.
 
-So the API looks at modelled objects in one piece, though other threads change them.
+This gives the API server a consistent view of the simulated objects, although other threads change them.
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ class _Selector(selectors.DefaultSelector):
 
 
 def guarded_loop(guard: Guard) -> asyncio.AbstractEventLoop:
-    """Everything that runs in it has to be on one thread."""
-    # asyncio warns of each write to a client that has gone, as one does that is killed while it watches.
+    """Create an event loop that holds ``guard``. The loop must run on a single thread."""
+    # asyncio logs a warning for every write to a disconnected client, such as one that was killed during a watch.
     logging.getLogger("asyncio").setLevel(logging.ERROR)
     return asyncio.SelectorEventLoop(_Selector(guard))

@@ -1,6 +1,8 @@
-"""Commands in a container over SPDY/3.1, as older clients in Go ask for them: a stream for each channel (SPDY's third
-draft; client-go's tools/remotecommand). To :class:`harness.addons.lab.server.exec_websocket.Channels` it looks like a
-WebSocket."""
+"""Serve exec requests over SPDY/3.1, which older Go clients use.
+
+Each channel has its own stream (SPDY draft 3; tools/remotecommand in client-go). The socket has the WebSocket interface
+that :class:`harness.addons.lab.server.exec_websocket.Channels` expects.
+"""
 
 from __future__ import annotations
 
@@ -38,7 +40,7 @@ REST = (
     "iso-8859-1,utf-,*,enq=0."
 )
 DICTIONARY = b"".join(len(name).to_bytes(4) + name.encode() for name in NAMES.split(",")) + REST.encode()
-"""With which headers are compressed (2.6.10.1 of the draft)."""
+"""The zlib dictionary for header compression (section 2.6.10.1 of the draft)."""
 
 
 class Message(NamedTuple):
@@ -47,7 +49,7 @@ class Message(NamedTuple):
 
 
 class SpdySocket:
-    """``request`` asks for a command, with these ``channels``."""
+    """The SPDY connection for an exec ``request``, with one stream for each of the ``channels``."""
 
     def __init__(self, request: web.Request, channels: Collection[str]) -> None:
         self._request = request
@@ -85,7 +87,7 @@ class SpdySocket:
         while (message := await self._messages.get()) is not None:
             yield message
 
-    # -- what aiohttp gives it --------------------------------------------------------------------------------------
+    # -- aiohttp's parser interface -----------------------------------------------------------------------------------
 
     def feed_data(self, data: bytes) -> tuple[bool, bytes]:
         self._unread += data

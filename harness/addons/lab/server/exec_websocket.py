@@ -1,5 +1,8 @@
-"""A command in a container over a WebSocket: each frame begins with its channel (Kubernetes'
-v4.channel.k8s.io and v5.channel.k8s.io; client-go's tools/remotecommand)."""
+"""Serve exec requests over a WebSocket.
+
+The first byte of each frame is its channel number (the v4.channel.k8s.io and v5.channel.k8s.io protocols;
+tools/remotecommand in client-go).
+"""
 
 from __future__ import annotations
 
@@ -15,14 +18,17 @@ from harness.addons.lab.shell.interpreter import Shell, Streams, nothing
 STDIN, STDOUT, STDERR, STATUS, RESIZE, CLOSE = 0, 1, 2, 3, 4, 255
 PROTOCOLS = ("v5.channel.k8s.io", "v4.channel.k8s.io")
 LARGEST = 16 * 1024
-"""Bytes in one frame."""
+"""The maximum payload of a frame, in bytes."""
 
 INTERRUPT, END, BACKSPACE = "\x03", "\x04", ("\x7f", "\b")
-"""Keys of a terminal."""
+"""Terminal control characters."""
 
 
 class Channels:
-    """The server's end of ``socket``: a WebSocket, or what looks like one. ``gone``: the client has left."""
+    """The server side of the exec channels on a WebSocket or a compatible socket.
+
+    The ``gone`` event is set when the client disconnects.
+    """
 
     def __init__(self, socket: Any, *, reads: bool) -> None:
         self.gone = asyncio.Event()
@@ -40,11 +46,11 @@ class Channels:
         return write
 
     async def line(self) -> bytes | None:
-        """What was typed since the last call; None at the end."""
+        """Return the next chunk of standard input, or None at the end of the input."""
         return await self._input.get()
 
     async def read(self, enough: int = 0) -> bytes:
-        """All of the standard input, or at least ``enough`` of it: clients may leave it open."""
+        """Read all standard input, or stop after at least ``enough`` bytes, because clients may leave it open."""
         found = b""
         while self._reads and (data := await self._input.get()) is not None:
             found += data
@@ -56,7 +62,7 @@ class Channels:
         return Streams(self.writer(STDOUT), self.writer(STDERR), self.read)
 
     async def end(self, code: int | None, problem: str = "") -> None:
-        """Tell the exit code, or what kept the command from running, and close."""
+        """Send the exit code, or the ``problem`` that prevented the command from running, and close the socket."""
         status: dict[str, Any] = {"metadata": {}, "status": "Success"}
         if problem:
             status = {"metadata": {}, "status": "Failure", "reason": "InternalError", "message": problem, "code": 500}
@@ -71,7 +77,7 @@ class Channels:
         await self._socket.close()
 
     def drop(self) -> None:
-        """Nobody listens any more."""
+        """Cancel the tasks that send and receive frames."""
         for task in self._tasks:
             task.cancel()
 
@@ -96,8 +102,10 @@ class Channels:
 
 
 async def talk(channels: Channels, shell: Shell, host: str) -> int:
-    """Somebody types into a shell (``kubectl exec -it POD -- bash``): echo it, and run it line by line, until ``exit``
-    or Ctrl-D. Returns the exit code."""
+    """Run an interactive shell (``kubectl exec -it POD -- bash``) and return its exit code.
+
+    Echo the input and run it line by line until ``exit`` or Ctrl-D.
+    """
     write = channels.writer(STDOUT)
 
     def say(data: bytes) -> None:

@@ -1,4 +1,4 @@
-"""Objects in the bodies that clients in Go send for Kubernetes' own kinds: protocol buffers."""
+"""Decode the protobuf request bodies that Go clients send for built-in kinds."""
 
 from __future__ import annotations
 
@@ -15,12 +15,12 @@ from fake_kube.objects import Object
 Fields = dict[int, tuple[str, str]]
 
 MAGIC = b"k8s\0"
-"""Such a body begins with it; runtime.Unknown follows (k8s.io/apimachinery, pkg/runtime/generated.proto)."""
+"""The prefix of a protobuf body. A runtime.Unknown follows (k8s.io/apimachinery, pkg/runtime/generated.proto)."""
 
 
 @cache
 def messages() -> dict[str, Fields]:
-    """The fields of each message: number -> name and type, as the table says them."""
+    """Load ``messages.txt``, which maps the field numbers of each message to their names and types."""
     found = {}
     text = resources.files("harness.addons.lab.server").joinpath("messages.txt").read_text(encoding="utf-8")
     for line in text.splitlines():
@@ -32,7 +32,7 @@ def messages() -> dict[str, Fields]:
 
 
 def read(body: bytes) -> Object:
-    """The object of a body. Raises ValueError for a kind that the table does not have, and for what is no message."""
+    """Decode a request body. Raise ValueError if its kind is not in ``messages.txt`` or the body is malformed."""
     outer = dict(_fields(body.removeprefix(MAGIC)))
     about = {number: str(value, "utf-8") for number, value in _fields(outer.get(1, b"")) if isinstance(value, bytes)}
     api, kind = about.get(1, ""), about.get(2, "")
@@ -44,7 +44,7 @@ def read(body: bytes) -> Object:
 
 
 def _fields(data: Any) -> Iterator[tuple[int, Any]]:
-    """Number and value of each field: an integer, or bytes."""
+    """Yield the number and value of each field. A value is an integer or bytes."""
     if not isinstance(data, bytes):
         raise ValueError("a number where a message should be")
     at = 0

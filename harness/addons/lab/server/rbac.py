@@ -1,5 +1,8 @@
-"""Who asks, and what they may do: tokens, impersonation, roles and bindings (Kubernetes' docs, "Using RBAC
-Authorization"; the messages are those of 1.34)."""
+"""Authenticate and authorize requests with tokens, impersonation, roles and bindings.
+
+The behavior follows "Using RBAC Authorization" in the Kubernetes documentation. The messages are those of Kubernetes
+1.34.
+"""
 
 from __future__ import annotations
 
@@ -28,7 +31,7 @@ class User(NamedTuple):
 
     @staticmethod
     def named(name: str, groups: Sequence[str] = (), uid: str = "") -> User:
-        """With the groups that an API server adds."""
+        """Create a user with the groups that an API server adds automatically."""
         if name.startswith(ACCOUNT) and not groups:
             groups = ["system:serviceaccounts", f"system:serviceaccounts:{name.split(':')[2]}"]
         return User(name, tuple(dict.fromkeys([*groups, KNOWN])), uid)
@@ -39,7 +42,7 @@ class User(NamedTuple):
 
 
 class Act(NamedTuple):
-    """What a request does. ``resource`` is ``pods`` or ``pods/exec``, or a path that begins with a slash."""
+    """The RBAC attributes of a request. ``resource`` is like ``pods`` or ``pods/exec``, or a path starting with "/"."""
 
     verb: str
     resource: str
@@ -75,8 +78,11 @@ class Act(NamedTuple):
 
 
 class Access:
-    """``token`` is that of ``owner``, who may do everything. ``refused`` has each act that a user lacked the right for,
-    once, in the order of asking."""
+    """The authenticator and RBAC authorizer of a lab.
+
+    ``token`` belongs to ``owner``, who has full permissions. ``refused`` records each distinct denied user and action,
+    in request order.
+    """
 
     def __init__(self, store: Store, owner: str) -> None:
         self._store = store
@@ -90,7 +96,7 @@ class Access:
         return token
 
     def token_for(self, namespace: str, name: str, uid: str = "") -> str:
-        """A new token of a ServiceAccount. With ``uid`` it holds only as long as that object is there."""
+        """Issue a ServiceAccount token. If ``uid`` is given, the token is valid only while that object exists."""
         return self._issue(User.named(f"{ACCOUNT}{namespace}:{name}", uid=uid))
 
     def _holder(self, token: str) -> User | None:
@@ -101,7 +107,10 @@ class Access:
         return user if account is not None and account["metadata"]["uid"] == user.uid else None
 
     def user(self, authorization: str, name: str = "", groups: Sequence[str] = ()) -> User:
-        """Who has sent this header, or the user ``name`` whom they impersonate. Raises :class:`Refusal`."""
+        """Authenticate an Authorization header and return its user, or the impersonated user ``name``.
+
+        Raise :class:`Refusal` if the token is invalid or the impersonation is not allowed.
+        """
         scheme, _, token = authorization.partition(" ")
         user = self._holder(token) if scheme.lower() == "bearer" else None
         if user is None:
@@ -116,23 +125,23 @@ class Access:
             self.check(user, Act("impersonate", "groups", name=group))
         return User.named(name, groups)
 
-    # -- rights -----------------------------------------------------------------------------------------------------
+    # -- authorization ------------------------------------------------------------------------------------------------
 
     def _rules_of(self, reference: Object, namespace: str) -> list[Object] | None:
-        """The rules of the role that a binding names, with those that it aggregates; None if it is not there."""
+        """Return the rules of the referenced role, including aggregated rules, or None if the role is not found."""
         kind = "Role" if reference.get("kind") == "Role" else "ClusterRole"
         role = self._store.find(kind, namespace if kind == "Role" else "", reference.get("name", ""))
         if role is None:
             return None
         roles = [role]
-        for one in roles:  # grows
+        for one in roles:  # The list grows during iteration.
             for selector in (one.get("aggregationRule") or {}).get("clusterRoleSelectors") or ():
                 chosen = (other for other in self._store.list(kind) if selectors.chooses(selector, other))
                 roles += [other for other in chosen if other not in roles]
         return [rule for one in roles for rule in one.get("rules") or ()]
 
     def _bindings(self, user: User, namespace: str) -> Iterator[tuple[Object, Object]]:
-        """Each binding that holds for ``user`` in ``namespace``, and its subject that is the user."""
+        """Yield each binding that applies to ``user`` in ``namespace``, with the matching subject."""
         local = self._store.list("RoleBinding", namespace) if namespace else []
         for binding in (*self._store.list("ClusterRoleBinding"), *local):
             for one in binding.get("subjects") or ():
@@ -147,7 +156,7 @@ class Access:
         return [rule for rules in bound for rule in rules or ()]
 
     def decision(self, user: User, act: Act) -> Object:
-        """As the status of a SubjectAccessReview."""
+        """Authorize an action, and return the result as the status of a SubjectAccessReview."""
         if MASTERS in user.groups:
             return {"allowed": True}
         missing = ""
@@ -166,14 +175,14 @@ class Access:
         return {"allowed": False, **({"reason": missing} if missing else {})}
 
     def check(self, user: User, act: Act) -> None:
-        """Raises :class:`Refusal`: 403."""
+        """Record the denial and raise :class:`Refusal` (403) if ``user`` is not allowed to perform ``act``."""
         found = self.decision(user, act)
         if not found["allowed"]:
             self.refused[user.name, act] = None
             raise act.refusal(": ".join(filter(None, (f'User "{user.name}" cannot {act}', found.get("reason")))))
 
     def check_grant(self, user: User, resource: Resource, namespace: str, item: Object) -> None:
-        """Nobody writes a role or a binding with rights that they lack, unless they may ``escalate`` or ``bind``."""
+        """Reject a role or binding that grants permissions the user lacks, unless they may ``escalate`` or ``bind``."""
         if resource.group != RBAC:
             return
         name, role = item["metadata"].get("name", ""), item.get("roleRef")
@@ -200,7 +209,7 @@ class Access:
     # -- reviews ----------------------------------------------------------------------------------------------------
 
     def review(self, user: User, resource: Resource, spec: Object) -> Object:
-        """The status of an object of the groups authentication.k8s.io and authorization.k8s.io that ``user`` sends."""
+        """Return the status for an authentication.k8s.io or authorization.k8s.io review that ``user`` submits."""
         if resource.kind == "SelfSubjectReview":
             return {"userInfo": user.info}
         if resource.kind == "TokenReview":

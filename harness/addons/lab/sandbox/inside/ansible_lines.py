@@ -1,4 +1,4 @@
-"""Ansible imports this by itself in a sandbox: the lab learns which task runs."""
+"""An Ansible callback plugin that reports the current task to the lab. Ansible loads it in the sandbox."""
 
 import programs  # type: ignore[import-not-found]
 from ansible.plugins.callback import CallbackBase  # type: ignore[import-not-found]

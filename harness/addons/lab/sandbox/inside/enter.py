@@ -1,7 +1,7 @@
-"""The first program in a sandbox: opens the ports of its own network on which the lab outside will answer, hands them
-out through the socket FD, and becomes the script.
+"""The entry point of a sandbox.
 
-Run as ``enter.py FD PORT,PORT COMMAND...`` with nothing but Python's own modules.
+It opens listening sockets in the sandbox's network namespace, passes them to the lab through the socket FD, and then
+executes the script. Run it as ``enter.py FD PORT,PORT COMMAND...``. It may use only the standard library.
 """
 
 import array
@@ -20,8 +20,8 @@ with socket.socket(fileno=int(sys.argv[1])) as channel:
         opened.append(one)
     numbers = array.array("i", [one.fileno() for one in opened])
     channel.sendmsg([b"ready"], [(socket.SOL_SOCKET, socket.SCM_RIGHTS, numbers)])
-    channel.recv(1)  # until somebody listens
-signal.signal(signal.SIGPIPE, signal.SIG_DFL)  # Python ignores it, and the script would inherit that
+    channel.recv(1)  # Wait until the lab is serving the sockets.
+signal.signal(signal.SIGPIPE, signal.SIG_DFL)  # Python ignores SIGPIPE, and the script would inherit that.
 if resource.getrlimit(resource.RLIMIT_DATA)[1] == resource.RLIM_INFINITY:
-    resource.setrlimit(resource.RLIMIT_DATA, (4 << 30, 4 << 30))  # no process takes all of the machine's memory
+    resource.setrlimit(resource.RLIMIT_DATA, (4 << 30, 4 << 30))  # Keep a process from exhausting the host's memory.
 os.execvp(sys.argv[3], sys.argv[3:])

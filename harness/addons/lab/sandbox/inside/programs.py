@@ -1,6 +1,6 @@
-"""kubectl, ssh and sleep in a lab: times are of the cluster, and ssh goes to its nodes.
+"""The lab's wrappers for kubectl, ssh and sleep. Durations are in cluster time, and ssh connects to lab nodes.
 
-The cluster's time passes ``SPEED`` times as fast as ours. In a sandbox, where that is 0, the lab says when it is over.
+Cluster time runs at ``SPEED`` times wall-clock time. In a sandbox, ``SPEED`` is 0 and the lab signals when a wait ends.
 """
 
 import os
@@ -17,8 +17,10 @@ LONG = "3600s"
 
 
 def alarm(word: str, seconds: float) -> socket.socket:
-    """A socket that can be read when so many cluster seconds are over. ``word``: whether somebody sleeps meanwhile, or
-    it is a limit for something that goes on."""
+    """Return a socket that becomes readable after ``seconds`` of cluster time.
+
+    ``word`` is ``sleep`` if the caller is only waiting, or ``limit`` for the timeout of a running operation.
+    """
     found = socket.create_connection(("127.0.0.1", int(os.environ["OVNSWAP_LAB_CLOCK"])), None)
     found.sendall(f"{word} {seconds:f}\n".encode())
     return found
@@ -33,7 +35,7 @@ def wait(seconds: float) -> None:
 
 
 def read(text: str) -> float:
-    """``1m30s`` in seconds."""
+    """Parse a duration such as ``1m30s`` into seconds."""
     return sum(float(number) * UNITS[unit] for number, unit in re.findall(r"([\d.]+)(ms|s|m|h|d|)", text) if number)
 
 
@@ -42,7 +44,7 @@ def sleep() -> None:
 
 
 def note(*words: str) -> None:
-    """Note what somebody typed, for the end of a practice; not what that runs."""
+    """Log a user's command for the practice report. Do not log the commands that it starts."""
     if SPEED and "OVNSWAP_LAB_INSIDE" not in os.environ:
         os.environ["OVNSWAP_LAB_INSIDE"] = "1"
         with open(f"{os.environ['OVNSWAP_LAB']}/typed", "ab") as typed:
@@ -50,7 +52,7 @@ def note(*words: str) -> None:
 
 
 def tell(lines: Iterable[object], *words: str, how: str = "call") -> None:
-    """Say in a sandbox what is called next, or is ``lacking``, and from which lines of the script."""
+    """Report a sandboxed script's next command and its line numbers. ``how="lacking"`` reports a missing program."""
     with socket.create_connection(("127.0.0.1", int(os.environ["OVNSWAP_LAB_CLOCK"])), None) as lab:
         text = f"{how} {len(words)} {' '.join(map(str, lines))}\n" + "".join(f"{word}\0" for word in words)
         lab.sendall(text.encode())
@@ -58,7 +60,7 @@ def tell(lines: Iterable[object], *words: str, how: str = "call") -> None:
 
 
 def with_limit(words: list[str], change: Callable[[str], str]) -> int:
-    """Change the value of ``--timeout``; returns where kubectl's own words end."""
+    """Apply ``change`` to the value of ``--timeout`` in place. Return the index where kubectl's own arguments end."""
     end = words.index("--") if "--" in words else len(words)
     for number, word in enumerate(words[:end]):
         if word.startswith("--timeout="):
@@ -69,7 +71,7 @@ def with_limit(words: list[str], change: Callable[[str], str]) -> int:
 
 
 def kubectl() -> None:
-    """For people: a time limit is of our time."""
+    """Run kubectl in a practice session, with ``--timeout`` converted from cluster time to wall-clock time."""
     program, words = os.environ["OVNSWAP_LAB_KUBECTL"], sys.argv[1:]
     note(*words)
     with_limit(words, lambda text: f"{read(text) / SPEED:.3f}s" if read(text) else text)
@@ -77,7 +79,7 @@ def kubectl() -> None:
 
 
 def limited_kubectl() -> None:
-    """For scripts: a time limit is made long, and kept here."""
+    """Run kubectl in a sandbox. Give it a long timeout, and enforce the requested one in cluster time."""
     import select
     import subprocess
 
@@ -104,7 +106,7 @@ def limited_kubectl() -> None:
 
 
 def ssh() -> None:
-    """Of its options those are understood that take a value; only ``-n`` has an effect."""
+    """Run a command on a lab node. All ssh options except ``-n`` are parsed but ignored."""
     words = sys.argv[1:]
     note("ssh", *words)
     if "-n" in words[:-2]:
@@ -113,7 +115,7 @@ def ssh() -> None:
         del words[: 2 if re.fullmatch("-[BbcDEeFIiJLlmOopQRSWw]", words[0]) else 1]
     if not words:
         sys.exit("usage: ssh [USER@]NODE COMMAND")
-    words += [] if words[1:] or SPEED else ["sh"]  # it reads a here-document
+    words += [] if words[1:] or SPEED else ["sh"]  # Without a command, read a script from standard input.
     program, node = os.environ["OVNSWAP_LAB_KUBECTL"] if SPEED else "kubectl", words[0].rpartition("@")[2]
     on_nodes = [program, "exec", "-n", "ovnswap-nodes"]
     if "ANSIBLE_INVENTORY" in os.environ:
@@ -124,8 +126,11 @@ def ssh() -> None:
 
 
 def by_ansible(on_node: list[str], command: str) -> int:
-    """Ansible needs Python on a node, and no simulated one has it: ``command`` runs here, beside files that have the
-    names of the node's databases, and what becomes of these is done there."""
+    """Run an Ansible ``command`` locally, because simulated nodes have no Python.
+
+    Create a local placeholder for each file in the node's database directory. After the command, apply any deletions
+    and renames of the placeholders to the node.
+    """
     import shutil
     import subprocess
 

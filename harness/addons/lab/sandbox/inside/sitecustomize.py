@@ -1,6 +1,8 @@
-"""Python imports this by itself: in a sandbox its clocks, sleeps and time limits are of the cluster's time, which goes
-on when all programs wait. Timers of signals, SimpleQueue and extensions in C still go by the machine's clock.
-The lab learns what is called from where."""
+"""Make Python's clocks, sleeps and timeouts use cluster time in a sandbox. Python imports this module at startup.
+
+Cluster time advances when all programs are waiting. Signal timers, SimpleQueue and C extensions still use the host's
+clock. This module also reports to the lab which script lines start processes and send HTTP requests.
+"""
 
 import _thread
 import datetime
@@ -24,11 +26,11 @@ from typing import Any
 import programs  # type: ignore[import-not-found]
 
 POLLS = 0.05
-"""Who sleeps for less looks again and again whether something has happened, as Ansible does all the time."""
+"""The threshold in seconds below which a sleep is treated as part of a polling loop, as is common in Ansible."""
 LOOKS = 1.0
-"""Seconds between two such looks."""
+"""The polling interval that replaces such short sleeps, in cluster seconds."""
 SHOWN = "/lab/clock"
-"""The cluster's time, as the lab writes it: seconds since 1970."""
+"""The file in which the lab publishes the cluster time, in seconds since the epoch."""
 
 clock: mmap.mmap | None = None
 with suppress(OSError), open(SHOWN, "rb") as shown:
@@ -48,7 +50,7 @@ def sleep(seconds: float) -> None:
 
 
 def alarm(seconds: float) -> socket.socket:
-    """A little late, as real ones are: subprocess goes on asking until its time limit has been exceeded."""
+    """Set an alarm that fires slightly late, like a real one. subprocess polls until its timeout is exceeded."""
     over: socket.socket = programs.alarm("sleep", math.floor(seconds * 1000 + 1) / 1000)
     return over
 
@@ -63,7 +65,7 @@ def select_files(reads: Any, writes: Any, errors: Any, timeout: float | None = N
 
 
 class Poll:
-    """What asyncio, sockets, subprocess and the exec of the package kubernetes wait with."""
+    """A ``select.poll`` that uses cluster time, for asyncio, sockets, subprocess and the kubernetes package's exec."""
 
     def __init__(self) -> None:
         self._real = real = real_poll()
@@ -83,7 +85,10 @@ class Poll:
 
 
 def with_limit(read: Callable[..., Any], not_yet: type[OSError]) -> Callable[..., Any]:
-    """``read``, a method of sockets, which raises ``not_yet`` if it may not wait and nothing is there."""
+    """Wrap the socket method ``read`` so that its timeout uses cluster time.
+
+    ``not_yet`` is the exception that a non-blocking ``read`` raises if no data is available.
+    """
 
     def limited(self: socket.socket, *arguments: Any, **options: Any) -> Any:
         while timeout := self.gettimeout():
@@ -103,7 +108,7 @@ def with_limit(read: Callable[..., Any], not_yet: type[OSError]) -> Callable[...
 
 
 def within(seconds: float, attempt: Callable[[], bool]) -> bool:
-    """Whether ``attempt`` succeeds in time. No alarm can end a wait for a lock, so it is tried again and again."""
+    """Retry ``attempt`` and return whether it succeeds in time. An alarm cannot interrupt a wait for a lock."""
     end, pause = now() + seconds, 0.001
     while not attempt():
         if (left := end - now()) < 0.001:
@@ -143,7 +148,7 @@ def join(self: threading.Thread, timeout: float | None = None) -> None:
 
 
 def wait(self, timeout=None):  # type: ignore[no-untyped-def]
-    """What queues, events and futures wait with: as in threading, but that an alarm ends it."""
+    """Wait like ``Condition.wait``, but with a timeout in cluster time. Queues, events and futures use this."""
     if timeout is None or timeout <= 0:
         return real_wait(self, timeout)
     waiter, expired = _thread.allocate_lock(), []
@@ -155,7 +160,7 @@ def wait(self, timeout=None):  # type: ignore[no-untyped-def]
     def expire() -> None:
         with suppress(ValueError, OSError):
             if over.recv(1):
-                self._waiters.remove(waiter)  # unless somebody has notified it just now
+                self._waiters.remove(waiter)  # This raises ValueError if the waiter was just notified.
                 expired.append(True)
                 waiter.release()
 
@@ -186,7 +191,7 @@ class Datetime(datetime.datetime, metaclass=Kind):
 
 
 def of_now(function):  # type: ignore[no-untyped-def]
-    """``function`` of the module time, which takes the present if it is given no seconds."""
+    """Wrap a function of the time module so that its argument defaults to the cluster time."""
     return lambda seconds=None: function(now() if seconds is None else seconds)
 
 
@@ -202,11 +207,12 @@ if clock is not None:
     CLOCKS = {time.CLOCK_REALTIME: now, time.CLOCK_MONOTONIC: time.monotonic, time.CLOCK_BOOTTIME: time.monotonic}
     time.clock_gettime = lambda which: CLOCKS[which]() if which in CLOCKS else real_gettime(which)
     time.clock_gettime_ns = lambda which: int(time.clock_gettime(which) * 1e9)
-    for name in ("gmtime", "localtime", "ctime"):  # static, as logging keeps one of them in a class
+    # Use staticmethod because logging stores one of these as a class attribute.
+    for name in ("gmtime", "localtime", "ctime"):
         setattr(time, name, staticmethod(of_now(getattr(time, name))))  # type: ignore[no-untyped-call]
     time.strftime = lambda form, *when: real_strftime(form, *(when or [time.localtime()]))
     time.asctime = lambda *when: real_asctime(*(when or [time.localtime()]))
-    threading._time = time.monotonic  # type: ignore[attr-defined]  # it has taken the machine's already
+    threading._time = time.monotonic  # type: ignore[attr-defined]  # threading has already imported the host's clock.
     for owner, name, ours in (
         (selectors, "DefaultSelector", selectors.PollSelector),
         (selectors.PollSelector, "_selector_cls", Poll),
