@@ -1,4 +1,4 @@
-"""A client in the simulation: marker rows into nb, one at a time, and a look for northd's rows in sb."""
+"""A simulated client that writes marker rows to nb one at a time, and polls sb for northd's copies of them."""
 
 from __future__ import annotations
 
@@ -13,33 +13,37 @@ from harness.executors.sim.container_runtime import ContainerRuntime
 from harness.executors.sim.machine import SecondsClock
 
 INTERVAL = 1.0
-"""Seconds between an acknowledgement and the next write."""
+"""The delay between an acknowledgement and the next write, in seconds."""
 
 RETRY = 0.5
-"""Seconds until a client without a usable server tries again."""
+"""The retry delay when no server is usable, and the interval between reads, in seconds."""
 
 GIVES_UP_AFTER = 5.0
-"""Seconds until a write without an answer is given up (its row may still appear)."""
+"""The timeout for a write, in seconds. A write that timed out may still be committed."""
 
 RECENT = 20
 
 AT_ONCE = 0.1
-"""Seconds within which a quiet cluster acknowledges a write."""
+"""The maximum write latency of an idle, healthy cluster, in seconds."""
 
 SHOWN_WITHIN = 1.5
-"""Seconds within which a quiet cluster shows a row in sb: northd and the client each look twice a second."""
+"""The maximum time for a row to appear in sb in an idle cluster, in seconds. northd and the client each poll twice per
+second.
+"""
 
 REST = 10.0
-"""Seconds after which a client that leaves out writes makes one all the same."""
+"""The maximum interval between real writes or reads of a client that skips them, in seconds."""
 
 
 class SimulatedClient:
-    """One writer. ``addresses(workload)`` gives the servers that a workload's OVN_DB_IPS lists; they are the same while
-    ``happened()`` is. ``now`` gives cluster seconds.
+    """A simulated client with one write in flight at a time.
 
-    With ``sparing`` it leaves out writes and looks that could only succeed: it reaches nb's leader, all servers have
-    the same data and nothing to do, no link or disk is in the way, and the schedule has no chance left. Such a moment
-    counts as an acknowledgement (``History.rests``).
+    ``addresses(database)`` returns the server addresses in the clients' OVN_DB_IPS. Its result is cached until the
+    event count ``happened()`` changes. ``now`` returns the time in cluster seconds.
+
+    If started with ``sparing``, the client skips writes and reads that are certain to succeed. That requires a
+    reachable nb leader, idle servers with identical data, no network or disk fault, and no remaining random choices in
+    the schedule. A skipped write counts as acknowledged (``History.rests``).
     """
 
     def __init__(
@@ -56,7 +60,7 @@ class SimulatedClient:
         self._addresses = addresses
         self._happened = happened
         self._listed: dict[Database, tuple[int, tuple[str, ...]]] = {}
-        """The last answer of ``addresses``, and what had happened until then."""
+        """The cached result of ``addresses`` for each database, with the event count at which it was read."""
         self._running = False
         self._started = 0.0
         self._stopped: float | None = None
@@ -65,7 +69,7 @@ class SimulatedClient:
         self._sb: dict[str, tuple[float, float | None]] = {}
         self._unseen: dict[str, None] = {}
         self._unsought: list[str] = []
-        """Rows among these that were not yet looked for in sb's last answer."""
+        """The rows in ``_unseen`` that have not yet been searched for in the latest read of sb."""
         self._rows: tuple[str, ...] = ()
         self._reads = {database: MonotonicReads(database) for database in DATABASES}
         self._timer: Timer | None = None
@@ -73,11 +77,11 @@ class SimulatedClient:
         self._sparing = False
         self._rests: list[tuple[float, float]] = []
         self._asked = (-1, -1)
-        """The numbers of events of servers and of Kubernetes when the cluster was last found to be at rest."""
+        """The server and Kubernetes event counts at the last check of whether the cluster is idle."""
         self._rested = False
         self._wrote = self._looked = 0.0
         self._took = self._shown = 0.0
-        """Seconds that the last write took in nb, and from there until it was seen in sb."""
+        """The last write's latency in nb, and the further delay until its row appeared in sb, in seconds."""
 
     def start(self, *, sparing: bool = False) -> None:
         if self._running:
@@ -110,23 +114,26 @@ class SimulatedClient:
         return History(self._started, stopped, in_order, missed, tuple(self._rests))
 
     def _may_rest(self, since: float) -> bool:
-        """Whether the last real write or look, at ``since``, is recent enough, no request is open, nothing is in the
-        way, and nothing is left to chance."""
+        """Return whether the next write or read can be skipped. ``since`` is the time of the last real one.
+
+        That time must be recent, and the cluster must be idle with no pending request, fault or random choice.
+        """
         world = self._machines.world
         if not self._sparing or self._current is not None or not world.network.calm or world.hampered:
             return False
         return self._now() - since < REST and self._at_rest() and world.tape.is_happy
 
     def _as_usual(self) -> bool:
-        """Whether the last write was as fast as in a quiet cluster, and northd shows rows in time."""
-        late = bool(self._unseen) and self._now() - self._sb[next(iter(self._unseen))][0] > SHOWN_WITHIN  # the oldest
+        """Return whether the last write had normal latency, and northd is copying rows on time."""
+        # The first entry is the oldest.
+        late = bool(self._unseen) and self._now() - self._sb[next(iter(self._unseen))][0] > SHOWN_WITHIN
         return self._took < AT_ONCE and self._shown <= SHOWN_WITHIN and not late
 
     def _at_rest(self) -> bool:
         changes, happened = self._machines.world.network.changes, self._happened()
         if changes != self._asked[0] or happened != self._asked[1]:
             self._asked = changes, happened
-            # In sb only northd must reach the leader. The two leaders could belong to two clusters.
+            # Only northd needs to reach the sb leader. Two leaders of one database could belong to different clusters.
             led = [[s for _, s in self._machines.servers(db) if s.is_leader] for db in DATABASES]
             self._rested = self._leader(Database.NB) is not None and all(
                 len(leaders) == 1 and at_rest(leaders[0]) for leaders in led
@@ -193,8 +200,11 @@ class SimulatedClient:
         self._clock.post(RETRY, self._read)
 
     def _see(self, rows: tuple[str, ...]) -> None:
-        """Look for awaited rows among the last ones, where they nearly always are, otherwise among all. The same rows
-        are never searched twice, as northd may be gone for long."""
+        """Record which of the pending rows have appeared in sb.
+
+        Search the newest rows first, because a match is almost always there. Never repeat a search in an unchanged
+        result, because northd may be down for a long time.
+        """
         sought = self._unsought if rows is self._rows else list(self._unseen)
         self._rows, self._unsought = rows, []
         if not sought:
@@ -210,8 +220,10 @@ class SimulatedClient:
             self._shown = now - at
 
     def _look(self, database: Database) -> tuple[str, ...]:
-        """All rows that the client can read now, from any listed server that is connected, reachable, and not behind
-        what it has read before: ovn-controller reads from whichever answers."""
+        """Read all rows from any listed server that is reachable, connected, and not behind the previous read.
+
+        This models ovn-controller, which reads from whichever server responds.
+        """
         reads = self._reads[database]
         for server in self._reached(database):
             if server.connected and reads.fresh(server.index):
@@ -221,7 +233,7 @@ class SimulatedClient:
         return ()
 
     def _leader(self, database: Database) -> Process | None:
-        """The leader among the listed servers, if this client reaches it: writers use leaders only."""
+        """Return the reachable leader among the listed servers, or None. Write clients connect only to the leader."""
         return next((s for s in self._reached(database) if s.is_leader and s.connected), None)
 
     def _reached(self, database: Database) -> Iterator[Process]:

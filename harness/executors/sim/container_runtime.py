@@ -20,19 +20,21 @@ from harness.executors.sim.ovn_central import Container
 
 
 class ContainerRuntime(BaseRuntime[Machine, Container]):
-    """Machines that share a ``world``."""
+    """The container runtime for the simulated machines that share one ``world``."""
 
     def __init__(self, world: World, profile: KubeOvnProfile, clock: Clock) -> None:
         super().__init__(profile, clock)
         self.world = world
         self._cut: dict[tuple[str, str, str], None] = {}
-        """Addresses of source and target (of the client its name), and the one port that is cut ("" for all)."""
+        """The blocked links as (source address, target address, port). The client appears by name, and the port ""
+        means all ports.
+        """
 
     def add(self, name: str, address: str) -> Machine:
         return self._add(Machine(self.world, name, address))
 
     def servers(self, database: Database) -> list[tuple[Machine, Process]]:
-        """Running servers of ``database``, in order of their nodes."""
+        """Return the running servers of ``database`` with their machines, in node order."""
         hosts = self.hosts.values()
         return [(one, server) for one in hosts if (server := one.servers.get(database)) is not None and server.alive]
 
@@ -40,7 +42,7 @@ class ContainerRuntime(BaseRuntime[Machine, Container]):
         return Container(self, machine, pod, self._profile, self._clock, exited)
 
     def _examine(self, container: Container, kind: ProbeKind, patience: float, done: Callable[[bool], None]) -> None:
-        """If a server is stopped, the answer comes when the probe's time limit is over."""
+        """Run the health check. If a server is paused, wait until it resumes or the probe times out."""
         stopped = container.stopped and not container.over
         if stopped and patience > 0:
             self._clock.call_later(1.0, partial(self._examine, container, kind, patience - 1.0, done))
@@ -50,17 +52,17 @@ class ContainerRuntime(BaseRuntime[Machine, Container]):
     def _ask(self, question: Callable[[], Any], done: Callable[[Any], None]) -> None:
         done(question())
 
-    # -- who reaches whom ---------------------------------------------------------------------------------------
+    # -- network -------------------------------------------------------------------------------------------------------
 
     def reachable(self, source: Machine, target: Machine) -> bool:
-        """Whether a request from ``source`` gets to ``target`` and its answer back."""
+        """Return whether a request from ``source`` reaches ``target`` and the response gets back."""
         if not (source.powered and target.powered):
             return False
         one, other = source.address, target.address
         return not self._cut or ((one, other, "") not in self._cut and (other, one, "") not in self._cut)
 
     def isolated(self, machine: Machine) -> bool:
-        """Whether a cut separates this machine from the client."""
+        """Return whether a partition separates ``machine`` from the client."""
         return (machine.address, CLIENT, "") in self._cut
 
     def plug(self, machine: Machine, up: bool) -> None:
@@ -85,7 +87,7 @@ class ContainerRuntime(BaseRuntime[Machine, Container]):
                 self.world.network.heal(source, target)
 
     def worsen(self, machine: Machine, kind: FaultKind) -> bool:
-        network, how = self.world.network, kind.value  # fake_raft.link_delays has the same words
+        network, how = self.world.network, kind.value  # fake_raft.link_delays uses the same names.
         if network.weather.hosts.get(machine.address) == how:
             return False
         network.worsen(machine.address, how)
@@ -100,10 +102,10 @@ class ContainerRuntime(BaseRuntime[Machine, Container]):
     def late_messages(self) -> int:
         return self.world.network.weather.felt
 
-    # -- what servers write -------------------------------------------------------------------------------------
+    # -- journal of disk writes ----------------------------------------------------------------------------------------
 
     def note_in(self, journal: Journal) -> None:
-        """Let all servers record what they write, beginning with what is in their files now."""
+        """Record all servers' disk writes in ``journal``, starting with the current contents of their files."""
         self.world.journal = journal
         for database in DATABASES:
             for _, server in self.servers(database):
@@ -111,7 +113,7 @@ class ContainerRuntime(BaseRuntime[Machine, Container]):
                 journal.append((self.world.clock.now, server, Begun(server.disk.header, tuple(server.disk.records))))
 
     def source(self, process: Process) -> Source:
-        """The node and database of a process, from its name."""
+        """Return the node, database and server ID of a process."""
         return _source(process.name, process.disk.header.sid)
 
 

@@ -1,7 +1,7 @@
-"""Database files of somebody's cluster: what they say, and the disks that a simulation begins with.
+"""Load a real cluster's database files, summarize them, and build the initial disks of a simulation from them.
 
-A member whose file is not given gets a copy of another member's log under its own id, without a vote: what a follower
-has that acknowledged everything. Servers of the lab speak TCP, so addresses of SSL are taken for addresses of TCP.
+A member whose file is not provided gets a copy of another member's log, with its own server ID and no vote. This
+resembles a follower that has acknowledged every entry. SSL addresses are converted to TCP, which the lab's servers use.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ TODO = "copy the file from a running member: /etc/origin/ovn/ovnnb_db.db or ovns
 
 @dataclass(frozen=True, slots=True)
 class FileSummary:
-    """What one file says: its server, the cluster, the term, and the members (hosts)."""
+    """The summary of one database file: its server's host, the cluster ID, the term and the members' hosts."""
 
     file: DatabaseFile
     host: str
@@ -39,12 +39,12 @@ class FileSummary:
 
 
 def is_database(content: bytes) -> bool:
-    """Whether this looks like a database's file rather than pasted text."""
+    """Return whether ``content`` looks like a database file rather than pasted text."""
     return content.startswith(BEGINS)
 
 
 def tell(path: Path, ovs: str) -> FileSummary:
-    """Read the file of a member. Raises :class:`BadInput` for what no member of a cluster would start with."""
+    """Read and summarize a member's file. Raises :class:`BadInput` if a cluster member could not start from it."""
     content = _content(path)
     disk = _disk(path, hashlib.sha256(content).hexdigest())
     database = next((one for one in Database if one.schema == disk.header.name), None)
@@ -68,8 +68,10 @@ def tell(path: Path, ovs: str) -> FileSummary:
 
 
 def disks(spec: ClusterSpec) -> dict[tuple[str, Database], Disk]:
-    """(host, database) -> what lies there when the simulation begins. Raises :class:`BadInput` if a file is not what
-    it was when it was named."""
+    """Return the initial disks of a simulation, by (host, database).
+
+    Raises :class:`BadInput` if a file no longer matches the digest in ``spec``.
+    """
     found: dict[tuple[str, Database], Disk] = {}
     for file in spec.files:
         disk = _disk(file.path, file.digest)
@@ -86,7 +88,7 @@ def disks(spec: ClusterSpec) -> dict[tuple[str, Database], Disk]:
 
 
 def rows(found: Sequence[Disk]) -> tuple[str, ...]:
-    """Everything that was ever written into these files."""
+    """Return all rows in the snapshots and log entries of the given disks."""
     entries = (record.entry for disk in found for record in disk.records if isinstance(record, EntryRecord))
     snapshots = (row for disk in found for row in disk.header.data)
     return (*snapshots, *(entry.data for entry in entries if entry.data is not None))
@@ -111,7 +113,7 @@ def _disk(path: Path, digest: str) -> Disk:
 
 
 def _plain(disk: Disk) -> Disk:
-    """The same with the addresses that servers of the lab have."""
+    """Return a copy of ``disk`` with all Raft addresses converted to the lab's protocol and port."""
     port = next((one.raft_port for one in Database if one.schema == disk.header.name), 0)
 
     def ours(address: str) -> str:

@@ -1,4 +1,4 @@
-"""The backend ``sim``: fake_raft and fake_kube in virtual time. Deterministic: the same tape gives the same run."""
+"""The ``sim`` executor, which runs fake_raft and fake_kube in virtual time. The same schedule gives the same run."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ POLL = 2.0
 FORMS_WITHIN = 300.0
 
 RESTORE_TIMEOUT = 10.0
-"""Seconds after which ``ovsdb-client --timeout`` gives up, as the executor for real servers calls it."""
+"""The restore timeout in seconds. It models ``ovsdb-client --timeout`` in the executor for real servers."""
 
 ANSWER_POLL = 0.1
 
@@ -38,12 +38,12 @@ UNREACHABLE = "ovs-appctl: cannot connect to the server's control socket"
 
 
 class SimulatedExecutor(FakeKubernetes[ContainerRuntime]):
-    """A cluster in memory. Its clock starts when the cluster has formed."""
+    """An executor for an in-memory cluster. Its clock starts when the cluster has formed."""
 
     name = "sim"
 
     def __init__(self, spec: ClusterSpec, tape: Tape | None = None) -> None:
-        """Raises :class:`BadInput` for a spec that no profile fits."""
+        """Create the cluster and wait until it forms. Raises :class:`BadInput` if no profile matches its versions."""
         tape = tape or Tape()
         self.tape = tape
         self.spec = spec
@@ -59,7 +59,7 @@ class SimulatedExecutor(FakeKubernetes[ContainerRuntime]):
         machines = ContainerRuntime(world, kube_ovn, self._clock)
         super().__init__(spec, Cluster(self._clock, machines, tape, kubernetes), machines)
         self._northd = Northd(self.machines, self._clock)
-        happened = self.kube.events.__len__  # pods come, go, and become Ready with an event
+        happened = self.kube.events.__len__  # Every pod creation, deletion and readiness change adds an event.
         self._client = SimulatedClient(self.machines, self._clock, self.now, self._listed, happened)
         self._journal: JournalReader | None = None
         self._looked: tuple[tuple[int, int, int], ClusterView] | None = None
@@ -75,10 +75,10 @@ class SimulatedExecutor(FakeKubernetes[ContainerRuntime]):
         self._northd.run()
         self.wait(self._formed, FORMS_WITHIN, "the cluster to form")
         self._count_from(self._clock.now())
-        self._looked = None  # looks from before the cluster had formed have another time origin
+        self._looked = None  # The cached view uses the previous time origin.
 
     def _put_files(self) -> None:
-        """Give the members the database files of the spec."""
+        """Copy the spec's database files to the members' disks."""
         found = database_files.disks(self.spec)
         for (host, database), disk in found.items():
             machine = self.machines.at(host)
@@ -92,7 +92,7 @@ class SimulatedExecutor(FakeKubernetes[ContainerRuntime]):
     # -- time ---------------------------------------------------------------------------------------------------
 
     def count_from_now(self) -> None:
-        """Let :meth:`now` be 0 at this moment, before anybody has begun to look."""
+        """Reset :meth:`now` to 0. Call this before anything observes the cluster."""
         self._count_from(self._clock.now())
         self._looked = self._journal = None
 
@@ -114,8 +114,11 @@ class SimulatedExecutor(FakeKubernetes[ContainerRuntime]):
     # -- observe ------------------------------------------------------------------------------------------------
 
     def view(self) -> ClusterView:
-        """The view; the same object as before while nothing can have changed, as steps, judges and waits often look at
-        the same instant."""
+        """Return the current view.
+
+        The view is cached until something can have changed, because steps, checkers and waits often poll at the same
+        simulated time.
+        """
         moment = self._raft_clock.events, self._raft_clock.posted, self.kube.store.version
         if self._looked is None or self._looked[0] != moment:
             self._looked = moment, super().view()
@@ -151,14 +154,14 @@ class SimulatedExecutor(FakeKubernetes[ContainerRuntime]):
         return frozenset(rows) if rows is not None else None
 
     def copies(self, database: Database) -> Iterator[frozenset[str]]:
-        """The rows of every file of ``database`` on any disk, under whatever name."""
+        """Yield the rows of every file of ``database`` on every machine, including renamed files."""
         for machine in self.machines:
             for disk in (machine.disks.get(database), machine.converted.get(database), *machine.aside.values()):
                 if disk is not None and disk.header.name == database.schema:
                     yield frozenset(database_files.rows([disk]))
 
     def rows_aside(self, database: Database, clusters: frozenset[str]) -> dict[str, frozenset[str]]:
-        """The rows of ``clusters`` in files that were set aside, by node and name."""
+        """Return the rows in renamed files that belong to one of ``clusters``, keyed by node and file name."""
         return {
             f"{machine.name}: {name}": frozenset(database_files.rows([disk]))
             for machine in self.machines
@@ -173,7 +176,7 @@ class SimulatedExecutor(FakeKubernetes[ContainerRuntime]):
         return self._journal.events(self._origin)
 
     def _machine(self, node: str) -> Machine:
-        self._looked = None  # the caller may be about to change the machine
+        self._looked = None  # The caller may be about to change the machine.
         return self.machines.need(node)
 
     def _flags(self, pod: Pod, done: Callable[[LeaderFlags | None], None]) -> None:
@@ -203,8 +206,10 @@ class SimulatedExecutor(FakeKubernetes[ContainerRuntime]):
         return machine.found(database, source)
 
     def restore(self, database: Database, via: str, path: Path) -> Reply:
-        """One transaction of the server on ``via``. It adds a row and deletes none: a backup's tables are not
-        simulated."""
+        """Simulate a restore as one transaction on the server of ``via``.
+
+        The transaction adds one row and deletes none, because the contents of a backup are not simulated.
+        """
         server = self._machine(via).server(database)
         if server is None or server.paused:
             return Reply(1, UNREACHABLE)
@@ -226,7 +231,7 @@ class SimulatedExecutor(FakeKubernetes[ContainerRuntime]):
         return self._machine(node).use_converted(database)
 
     def remove_chassis(self, node: str) -> Reply:
-        return Reply(0, "")  # no ovn-controller runs here, which would have made one
+        return Reply(0, "")  # The simulator runs no ovn-controller, so there is no chassis record.
 
     # -- faults and client --------------------------------------------------------------------------------------
 
@@ -258,5 +263,5 @@ class SimulatedExecutor(FakeKubernetes[ContainerRuntime]):
 
 
 def member_status(status: ServerStatus) -> MemberStatus:
-    """fake_raft's status as the harness's: both have the same fields in the same order, and so have their lines."""
+    """Convert a fake_raft status to a MemberStatus. Both types, and their server entries, have identical fields."""
     return MemberStatus(*status)  # type: ignore[arg-type]

@@ -1,4 +1,4 @@
-"""One node's machine: its database directory and the servers that run on it."""
+"""A simulated machine, with its database directory and the servers that run on it."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ MICRO = 1_000_000
 
 
 class SecondsClock:
-    """fake_kube's view of the virtual clock."""
+    """An adapter that exposes the virtual clock to fake_kube in seconds."""
 
     def __init__(self, clock: VirtualClock) -> None:
         self._clock = clock
@@ -36,14 +36,17 @@ class SecondsClock:
         return self._clock.call_later(round(delay * MICRO), callback)
 
     def post(self, delay: float, callback: Callable[[], object]) -> None:
-        """:meth:`call_later` for what is never cancelled, at half the cost."""
+        """Schedule a callback that cannot be canceled, at half the cost of :meth:`call_later`."""
         self._clock.post(self._clock.now + round(delay * MICRO), call, callback)
 
 
 @dataclass(slots=True)
 class World:
-    """What all machines share. ``journal`` records what servers write, if it is set; ``hampered`` are the machines
-    whose disk is full, slow or forgetful, by name."""
+    """The state that all simulated machines share.
+
+    If ``journal`` is set, it records the servers' disk writes. ``hampered`` holds the names of the machines that have
+    an active disk fault.
+    """
 
     clock: VirtualClock
     network: Network
@@ -59,19 +62,25 @@ FULL = "No space left on device"
 
 @dataclass(frozen=True, slots=True)
 class Copy:
-    """A database directory that was copied aside."""
+    """A saved copy of a database directory."""
 
     disks: dict[Database, Disk]
     headers: dict[Database, tuple[str, str]]
 
 
 class Machine(BaseMachine):
-    """A node. ``disks`` is its directory: a database without an entry has no file. ``headers`` are saved raft headers
-    (cluster id, server id); ``damaged`` are databases whose file is garbage, ``aside`` files that were renamed (None:
-    nothing of use is in it).
+    """A simulated node.
 
-    Its disk may be ``full``, or forget (``forgets``), or make each sync ``slow`` seconds longer. ``made`` are all files
-    there ever were; ``refused`` counts what a full disk did not take.
+    Attributes:
+        disks: The database files. A database without an entry has no usable clustered file.
+        headers: The saved Raft headers, as (cluster ID, server ID).
+        damaged: The databases whose file contains garbage.
+        aside: The renamed files, by name. The value is None if a file contains no usable database.
+        full: Whether the disk is full.
+        forgets: Whether the disk loses synced writes on power failure.
+        slow: The additional latency of each sync, in seconds.
+        made: All files that were ever created, for counting the effects of faults.
+        refused: The number of file creations that failed because the disk was full.
     """
 
     def __init__(self, world: World, name: str, address: str) -> None:
@@ -82,9 +91,9 @@ class Machine(BaseMachine):
         self.damaged: set[Database] = set()
         self.aside: dict[str, Disk | None] = {}
         self.converted: dict[Database, Disk] = {}
-        """Standalone files in the place of a database."""
+        """The standalone files that have replaced a database's clustered file."""
         self.servers: dict[Database, Process] = {}
-        """The latest of each database, also after its end."""
+        """The most recent server process of each database, even if it has exited."""
         self.full = self.forgets = False
         self.slow = 0.0
         self.kept: Copy | None = None
@@ -93,13 +102,13 @@ class Machine(BaseMachine):
         self._ids = 0
 
     def new_id(self, what: str) -> str:
-        """A fresh uuid: random to the servers, the same in every run of the same schedule."""
+        """Return a new UUID that appears random but is the same in every run of the same schedule."""
         self._ids += 1
         text = f"{self.name}/{what}/{self._ids}/{self.world.clock.now}"
         return self.made_id(what, str(uuid.uuid5(uuid.NAMESPACE_OID, text)))
 
     def create(self, database: Database, data: tuple[str, ...] = ()) -> str:
-        """``ovsdb-tool create-cluster``; returns the tool's refusal or ""."""
+        """Simulate ``ovsdb-tool create-cluster``. Return the error message, or "" on success."""
         if self.full:
             return self._no_room(database)
         self._put(
@@ -117,7 +126,10 @@ class Machine(BaseMachine):
         return ""
 
     def join(self, database: Database, remotes: tuple[str, ...], cid: str | None = None, sid: str | None = None) -> str:
-        """``ovsdb-tool join-cluster``; returns the tool's refusal or "". ``remotes`` are bare addresses."""
+        """Simulate ``ovsdb-tool join-cluster``. Return the error message, or "" on success.
+
+        ``remotes`` are host addresses without a protocol or port.
+        """
         if self.address in remotes:
             return "ovsdb-tool: remote addresses cannot be the same as the local address"
         if self.full:
@@ -142,11 +154,11 @@ class Machine(BaseMachine):
         return f"ovsdb-tool: I/O error: {database.file}: write failed ({FULL})"
 
     def healthy(self, database: Database) -> bool:
-        """The result of ``ovsdb-tool check-cluster``."""
+        """Return whether the database file passes ``ovsdb-tool check-cluster``."""
         return check_file(self.disks[database], self.world.profile) == ""
 
     def start(self, database: Database) -> str:
-        """Start ovsdb-server; returns the text with which it refused its file, or ""."""
+        """Start ovsdb-server. Return the error message if it rejects its file, or "" on success."""
         disk = self.disks.get(database)
         if database in self.damaged:
             return f"ovsdb-server: {database.file}: cannot identify file type"
@@ -172,13 +184,13 @@ class Machine(BaseMachine):
 
     def lose_power(self) -> None:
         for database, server in self.servers.items():
-            if server.disk is self.disks.get(database):  # also if it was killed before the sync
+            if server.disk is self.disks.get(database):  # This includes a server that was killed before it synced.
                 server.lose_power()
         for disk in self.disks.values():
             disk.lose_power()
 
     def server(self, database: Database) -> Process | None:
-        """The running server of ``database``, if there is one."""
+        """Return the running server of ``database``, or None."""
         process = self.servers.get(database)
         return process if process is not None and process.alive else None
 
@@ -201,7 +213,7 @@ class Machine(BaseMachine):
         return renamed
 
     def found(self, database: Database, source: str) -> Reply:
-        """Make a new cluster of what is in the file ``source``, which keeps a second name."""
+        """Bootstrap a new cluster from the data in the file ``source``, and keep that file under another name."""
         disk = self.aside.get(source) or self.disks.get(database)
         if disk is None or disk.joining:
             return Reply(1, f"ovsdb-tool: {database.file}: not a database that has joined a cluster")
@@ -216,7 +228,7 @@ class Machine(BaseMachine):
         return Reply(0, name)
 
     def convert(self, database: Database) -> Reply:
-        """``cluster-to-standalone``; the copy is kept as the file that it is of."""
+        """Simulate ``cluster-to-standalone``. The standalone file is represented by the original disk object."""
         disk = self.disks.get(database)
         if disk is None or disk.joining:
             return Reply(1, f"ovsdb-tool: {database.file}: not a database that has joined a cluster")
@@ -224,7 +236,7 @@ class Machine(BaseMachine):
         return Reply(0, "")
 
     def use_converted(self, database: Database) -> Reply:
-        """``mv`` of it to its database's place."""
+        """Move the standalone file into the place of the database file."""
         disk = self.aside.pop(database.standalone, None)
         if disk is None:
             return Reply(1, f"mv: cannot stat '{database.standalone}': No such file or directory")
@@ -233,14 +245,17 @@ class Machine(BaseMachine):
         return Reply(0, "")
 
     def create_from_converted(self, database: Database) -> str:
-        """The start script makes a new cluster of a standalone file. With a full disk the file stays, as no backup of
-        it can be made first (Open vSwitch, utilities/ovs-lib.in: create_cluster)."""
+        """Create a new cluster from a standalone file, as the start script does. Return the error message, or "".
+
+        If the disk is full, the file is left unchanged, because the backup that precedes the conversion fails (Open
+        vSwitch, utilities/ovs-lib.in: create_cluster).
+        """
         if self.full:
             return self._no_room(database)
         return self.create(database, database_files.rows([self.converted.pop(database)]))
 
     def copies(self) -> Iterator[DatabaseCopy]:
-        """What is in the files, but for those of servers that have a leader."""
+        """Yield the state of each clustered file, except the active file of a server that has a leader."""
         for database in DATABASES:
             server = self.server(database)
             status = server.status() if server is not None else None
@@ -251,7 +266,7 @@ class Machine(BaseMachine):
                     yield _copy(database, name, disk)
 
     def drop(self, database: Database) -> None:
-        """The database's file is gone from the directory."""
+        """Remove the database's file from the directory."""
         self.disks.pop(database, None)
         self.converted.pop(database, None)
         self.damaged.discard(database)

@@ -1,4 +1,4 @@
-"""Describes the messages between modelled servers in words. Heartbeats that carry nothing are left out."""
+"""Generate human-readable descriptions of the messages between simulated servers, omitting empty heartbeats."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ _BY_PORT = {str(database.raft_port): database for database in DATABASES}
 
 
 def overhear(network: Network, now: Callable[[], float], listen: Callable[[Letter], None]) -> None:
-    """Call ``listen`` for every message that says something. The run stays the same, but costs more."""
+    """Call ``listen`` for every message that has a description. This slows the run but does not change it."""
 
     def tap(source: str, target: str, message: Message, cut: bool) -> None:
         words = described(message)
@@ -27,7 +27,7 @@ def overhear(network: Network, now: Callable[[], float], listen: Callable[[Lette
 
 
 def described(message: Message) -> str:
-    """A few words for a message; "" for a heartbeat and its answer."""
+    """Return a short description of a message, or "" for a heartbeat or its reply."""
     match message:
         case m.AppendRequest(entries=entries) if entries:
             return _entries(message)
@@ -43,7 +43,7 @@ def described(message: Message) -> str:
 
 
 def _of_changes(message: Message) -> str:
-    """A message about another leader, or about other members."""
+    """Describe an election or membership message. Return "" for any other message."""
     match message:
         case m.VoteRequest():
             ask = "would you vote?" if message.pre_vote else "vote for me"
@@ -77,9 +77,10 @@ def _kind(entry: Entry) -> str:
 
 
 def at_next_election(network: Network, clock: VirtualClock, terms: Mapping[str, int], act: Callable[[], None]) -> None:
-    """Call ``act`` once, when a leader of a term above that of its port has sent its first entry and before it arrives.
+    """Call ``act`` once, after a newly elected leader sends its first entry and before that entry arrives.
 
-    The run stays the same until then, but costs more.
+    ``terms`` maps each Raft port to its current term. A leader is new if its term is higher. Until then, the run is
+    slower but otherwise unchanged.
     """
     listened = network.tap
 

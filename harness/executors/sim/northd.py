@@ -1,4 +1,4 @@
-"""ovn-northd as a client sees it: the one active instance copies rows from nb to sb."""
+"""A model of ovn-northd's effect on clients: the single active instance copies rows from nb to sb."""
 
 from __future__ import annotations
 
@@ -11,10 +11,10 @@ from harness.executors.sim.machine import Machine, SecondsClock
 from harness.executors.sim.ovn_central import Container
 
 PERIOD = 0.5
-"""Seconds between two looks at nb."""
+"""The interval between polls of nb, in seconds."""
 
 GIVE_UP = 5.0
-"""Seconds after which a row that sb did not confirm is sent again (northd's probe interval)."""
+"""The time after which a row that sb has not confirmed is sent again, in seconds. This is northd's probe interval."""
 
 
 Leaders = tuple[tuple[Machine, Process], tuple[Machine, Process]]
@@ -31,18 +31,18 @@ class Northd:
         self._done: set[str] = set()
         self._source: tuple[Process, int] | None = None
         self._idle = -1
-        """The number of the servers' events when there was last nothing to copy."""
+        """The servers' event count when there was last nothing to copy."""
         self._led: tuple[int, Leaders | None] = -1, None
-        """That number when the leaders were last looked for, and what was found."""
+        """The cached leaders, with the servers' event count at which they were determined."""
 
     def run(self) -> None:
-        """Look now, and again every :data:`PERIOD`."""
+        """Poll nb now, and again every :data:`PERIOD` seconds."""
         if self._idle != self._machines.world.network.changes:
             self._tick()
         self._clock.post(PERIOD, self.run)
 
     def active(self) -> Container | None:
-        """The instance that holds the lock."""
+        """Return the container whose northd holds the lock, or None."""
         leaders = self._leaders()
         if leaders is None:
             return None
@@ -51,11 +51,11 @@ class Northd:
         return self._holder
 
     def knows(self, rows: Sequence[str]) -> None:
-        """Count these rows of nb as copied before the simulation began."""
+        """Mark these nb rows as already copied before the simulation started."""
         self._done.update(rows)
 
     def _usable(self, container: Container, leaders: Leaders) -> bool:
-        """Whether the container runs, and its northd (by NODE_IPS of its pod) reaches both leaders."""
+        """Return whether the container's northd is running and can reach both leaders through its NODE_IPS."""
         if container.over or not container.northd:
             return False
         listed = container.pod.env.get("NODE_IPS", "").split(",")
@@ -64,7 +64,7 @@ class Northd:
         return nb.address in listed and sb.address in listed and reachable(own, nb) and reachable(own, sb)
 
     def _leaders(self) -> Leaders | None:
-        """The leaders of nb and sb; None if one has none."""
+        """Return the leaders of nb and sb, or None if either database has no leader."""
         changes = self._machines.world.network.changes
         if self._led[0] != changes:
             nb, sb = self._leader(Database.NB), self._leader(Database.SB)
@@ -91,7 +91,7 @@ class Northd:
                 self._send(row, sb)
 
     def _new_rows(self, source: Process) -> list[str]:
-        """Rows of nb that sb has not confirmed and that are not on their way."""
+        """Return the nb rows to send to sb: new rows, and rows whose confirmation has timed out."""
         rows = source.rows() or ()
         seen = self._source[1] if self._source is not None and self._source[0] is source else 0
         self._source = (source, len(rows))

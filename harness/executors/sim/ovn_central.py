@@ -1,4 +1,4 @@
-"""An ovn-central container: carries out the start script's requests on a simulated machine."""
+"""A simulated ovn-central container, which executes the start script's requests on a simulated machine."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from fake_kube.objects import Pod
 
 LOOK_AGAIN = 0.25
-"""Seconds between two checks of something that waits for a server."""
+"""The poll interval while waiting for a server, in seconds."""
 
 
 class MachineNetwork(Protocol):
@@ -33,8 +33,11 @@ class MachineNetwork(Protocol):
 
 
 class Container(BaseContainer[Machine]):
-    """Its servers end as if they were killed, even if they are asked to (measured: on SIGTERM a leader hands nothing
-    over)."""
+    """A simulated ovn-central container.
+
+    A graceful stop is modeled as a kill, because measurements show that a leader does not transfer leadership on
+    SIGTERM.
+    """
 
     def __init__(
         self,
@@ -61,11 +64,11 @@ class Container(BaseContainer[Machine]):
 
     @property
     def stopped(self) -> bool:
-        """Whether a server does not answer because its process is stopped (SIGSTOP)."""
+        """Whether a server is unresponsive because its process was paused with SIGSTOP."""
         return any(server.alive and server.paused for server in self.machine.servers.values())
 
     def healthy(self) -> bool:
-        """The result of ovn-healthcheck.sh."""
+        """Return whether ovn-healthcheck.sh would succeed."""
         return central_healthy({"nb": self._facts(Database.NB), "sb": self._facts(Database.SB)}, self._profile)
 
     def _facts(self, database: Database) -> HealthFacts | None:
@@ -76,7 +79,7 @@ class Container(BaseContainer[Machine]):
     # -- the leader checker -------------------------------------------------------------------------------------
 
     def peers(self, database: Database) -> Peers:
-        """Servers that can't be reached are left out."""
+        """Query the servers at the other addresses in NODE_IPS, omitting those that are unreachable."""
         leaders = []
         for address in split_list(self.pod.env.get("NODE_IPS", "")):
             other = self._machines.at(address)
@@ -113,7 +116,7 @@ class Container(BaseContainer[Machine]):
             answer(self._at_once(request))
 
     def _at_once(self, request: script.Request) -> object:
-        """Requests about this machine's own files and processes, which are answered without delay."""
+        """Execute a request that completes immediately, and return its result."""
         match request:
             case script.FileState(db=db):
                 return self._file_state(Database(db))
@@ -141,7 +144,7 @@ class Container(BaseContainer[Machine]):
             case script.Print(text=text):
                 self.printed.append(text)
             case script.FixCluster():
-                return False  # the stock ovsdb-tool has no fix-cluster
+                return False  # The upstream ovsdb-tool has no fix-cluster command.
             case _:
                 return f"{type(request).__name__} needs a standalone database, which is not simulated"
         return None
@@ -223,7 +226,7 @@ class Container(BaseContainer[Machine]):
         self._poll(connected, request.timeout, answer)
 
     def _write_global(self, answer: Answer) -> None:
-        """``ovn-nbctl set NB_Global`` waits until nb has a leader, then the same for sb, without a time limit."""
+        """Simulate ``ovn-nbctl set NB_Global`` and its sb equivalent, which wait for a leader without a timeout."""
 
         def led() -> bool:
             states = [server.state if server else None for server in map(self.machine.server, DATABASES)]

@@ -1,4 +1,4 @@
-"""Converts what servers write, as fake_raft has it, into the harness's events, field by field."""
+"""Convert fake_raft's records of disk writes to the harness's Raft events."""
 
 from __future__ import annotations
 
@@ -28,14 +28,14 @@ from harness.executors.sim.machine import MICRO
 
 
 class JournalReader:
-    """Converts a journal into events. ``source`` gives the node and database of a process."""
+    """A converter from journal entries to events. ``source`` returns the node and database of a process."""
 
     def __init__(self, source: Callable[[Process], Source]) -> None:
         self.journal: Journal = []
         self._source = source
 
     def events(self, origin: float) -> list[RaftEvent]:
-        """What came since the last call; ``origin`` is the clock's time (seconds) that the executor calls zero."""
+        """Return the events since the last call. ``origin`` is the clock time, in seconds, of the executor's 0."""
         found = []
         for at, process, what in self.journal:
             fact = FACTS[type(what)](what)
@@ -57,14 +57,14 @@ def _entry(record: EntryRecord) -> Appended:
 
 
 def contents(header: Header, records: Iterable[Record]) -> Contents:
-    """The content of a file."""
+    """Return the contents of the file that consists of ``header`` and ``records``."""
     facts = (FACTS[type(record)](record) for record in records)
     told = (fact for fact in facts if fact is not None)
     return gathered(header.cid, header.prev_index, header.prev_term, dict(header.servers), told)
 
 
 def begun(what: Begun) -> Opened:
-    """The event for a file that a process has opened. Of a server that has not joined only the header is read."""
+    """Return the event for a process opening its file. For a joining server, only the header is read."""
     header = what.header
     records: Iterable[Record] = () if header.joining else what.records
     return Opened(header.address, header.joining, header.remotes, contents(header, records))
