@@ -1,4 +1,4 @@
-"""Plain data for ``-o json``: stable keys, ``apiVersion`` and ``kind`` first."""
+"""Serialization for ``-o json``. Keys are stable, and ``apiVersion`` and ``kind`` come first."""
 
 from __future__ import annotations
 
@@ -16,12 +16,12 @@ from harness.report.wording import safe_points, typed_on
 
 
 def dump(data: Mapping[str, Any]) -> str:
-    """One JSON text, ended by a newline."""
+    """Serialize ``data`` as indented JSON with a trailing newline."""
     return json.dumps(data, indent=2, ensure_ascii=False) + "\n"
 
 
 def status(found: StatusReport, source: str, assumptions: Sequence[str]) -> dict[str, Any]:
-    """What ``ovnswap status`` found. ``tolerates`` below 0 means that the majority is gone."""
+    """Serialize the result of ``ovnswap status``. A negative ``tolerates`` means that quorum is lost."""
     return {
         "apiVersion": API_VERSION,
         "kind": "Status",
@@ -37,7 +37,7 @@ def status(found: StatusReport, source: str, assumptions: Sequence[str]) -> dict
 
 
 def _camel(row: DatabaseRow | NodeRow | DatabaseCopy) -> dict[str, Any]:
-    """The fields under the names that JSON has: ``cluster_id`` is ``clusterId``; null where nothing is known."""
+    """Return the fields of ``row`` with camelCase keys. Empty strings become None, which means unknown."""
     named = ((re.sub("_(.)", lambda found: found[1].upper(), name), value) for name, value in asdict(row).items())
     return {name: None if value == "" else value for name, value in named}
 
@@ -45,8 +45,11 @@ def _camel(row: DatabaseRow | NodeRow | DatabaseCopy) -> dict[str, Any]:
 def plan(
     one: Plan, rows: tuple[StepForecast, ...], view: ClusterView, source: str, assumptions: Sequence[str]
 ) -> dict[str, Any]:
-    """The plan as :func:`harness.procedures.plan.load` reads it back, with ``forecast`` beside it for readers.
-    ``define`` is the shell function that its commands need, None if they need none."""
+    """Serialize a plan in the format that :func:`harness.procedures.plan.load` reads, plus an informational
+    ``forecast``.
+
+    The ``define`` key is for a shell function that the commands require. It is always None, because they require none.
+    """
     safe, typed, undo = safe_points(one.steps), typed_lines(one.steps, view), undone(one.steps, view)
     forecast = [
         {

@@ -1,8 +1,8 @@
-"""The commands of a plan as they must be typed when their step comes.
+"""Generate the commands of a plan so that each is valid at the time its step runs.
 
-Earlier steps have replaced pods and changed the members by then, so pods are looked up by node, and only nodes that
-have a server at that point are asked. What a plan does not know, such as the label that places ovn-central
-(``MASTER_NODES_LABEL`` of Kube-OVN's chart), is looked up, too. All forms of a plan use these lines.
+Earlier steps replace pods and change the membership. The commands therefore look up pods by node, and query only nodes
+that have a server at that point. They also look up values that the plan does not know, such as the label by which
+ovn-central selects nodes (``MASTER_NODES_LABEL`` in the Kube-OVN chart). All output formats use these commands.
 """
 
 from __future__ import annotations
@@ -26,15 +26,23 @@ PLACING = (
     '{{if $other}}{{range $key, $value := .nodeSelector}}{{if ne $key "kubernetes.io/os"}}'
     "{{$key}}={{$value}} {{end}}{{end}}{{end}}{{end}}"
 )
-"""Go template that prints ``KEY=VALUE`` of the label that Kube-OVN's chart places ovn-central by (MASTER_NODES_LABEL):
-charts write it into the node affinity, older ones into the nodeSelector, where others may stand, too."""
+"""A Go template that prints the node label of ovn-central (MASTER_NODES_LABEL) as ``KEY=VALUE``.
+
+Current charts put the label in the node affinity. Older charts use the nodeSelector, which may contain other labels
+too.
+"""
 _POD_ON = re.compile("\0([^\0]*)\0")
 
 
 @dataclass(frozen=True, slots=True)
 class CommandLine:
-    """One line. ``by_hand``: why a script can't run it (another node, a condition, something to fill in), or "";
-    ``until``: what must be seen before the next line, or, from "if" or "then" on, what to do before it."""
+    """One command of a step.
+
+    Attributes:
+        until: The condition to wait for before the next command. If it starts with "if" or "then", it is an
+          instruction.
+        by_hand: Why a script cannot run the command (another node, a condition or a placeholder), or "" if it can.
+    """
 
     command: str
     until: str = ""
@@ -42,26 +50,26 @@ class CommandLine:
 
 
 def typed_steps(steps: Iterable[Step], view: ClusterView) -> tuple[tuple[CommandLine, ...], ...]:
-    """What to type for each step, in order. ``view`` is what the plan was made from."""
+    """Return the commands of each step, in order. ``view`` is the cluster view that the plan is based on."""
     steps = tuple(steps)
     typed = zip(steps, typed_lines(steps, view), strict=True)
     return tuple(tuple(_typed(step, line) for line in lines) for step, lines in typed)
 
 
 def typed_lines(steps: Iterable[Step], view: ClusterView) -> tuple[tuple[str, ...], ...]:
-    """What to type for each step as plain lines, each with what to look for as a comment."""
+    """Return the commands of each step as plain strings, with the expected results in trailing comments."""
     steps = tuple(steps)
     is_page = _is_page(steps)
     found: list[tuple[str, ...]] = []
     for step, now in zip(steps, foreseen(steps, view), strict=True):
         lines, knows_label = step.commands(now), now.knows(Fact.LABEL) and now.knows(Fact.LABELLED)
         if isinstance(step, Label | Unlabel) and not is_page and not knows_label:
-            # The nodes with the label are listed afterwards: a wrong one would get a member's pod, and a member without
-            # the label can't come back.
+            # List the labeled nodes afterwards. A wrongly labeled node could receive a member's pod, and a member
+            # without the label could not restart.
             added = isinstance(step, Label)
             names = [node.name for node in now.labelled() if node.name != step.node] + [step.node] * added
             lines = (lines[0] if now.knows(Fact.LABEL) else _label(step.node, added), _having(now, names))
-        elif not found and not is_page:  # the first step also asks for what the plan does not know
+        elif not found and not is_page:  # The first step also queries the facts that the plan lacks.
             pods = len([pod for pod in now.pods_of(CENTRAL) if pod.active and pod.node is not None])
             for database in () if now.knows(Fact.STORAGE) else DATABASES:
                 asked = in_each_pod(now.namespace, storage_line(now, database, "$p", Expression("$p")))
@@ -72,7 +80,7 @@ def typed_lines(steps: Iterable[Step], view: ClusterView) -> tuple[tuple[str, ..
 
 
 def undone(steps: Iterable[Step], view: ClusterView) -> tuple[str, ...]:
-    """The command that takes each step back, with pods and labels looked up as in :func:`typed_lines`."""
+    """Return the rollback command of each step. Pods and labels are looked up as in :func:`typed_lines`."""
     steps = tuple(steps)
     is_page = _is_page(steps)
 
@@ -86,8 +94,10 @@ def undone(steps: Iterable[Step], view: ClusterView) -> tuple[str, ...]:
 
 
 def _is_page(steps: Sequence[Step]) -> bool:
-    """Whether ``steps`` are the documentation's procedure, which is printed unchanged: our own ones begin with a
-    check."""
+    """Return whether ``steps`` are the procedure from the Kube-OVN documentation, which is printed unchanged.
+
+    Only ovnswap's own procedures contain a health check step.
+    """
     return not any(isinstance(step, AwaitInOrder) for step in steps)
 
 
@@ -95,7 +105,8 @@ def _typed(step: Step, line: str) -> CommandLine:
     command, comment = split_comment(line)
     comment = comment.removeprefix("and ")
     where = f"on {clean(node)}" if (node := typed_on(step, command)) else ""
-    where = comment if where and comment.startswith(f"{where}, ") else where  # it says more exactly where on the node
+    # Prefer the comment if it gives a more exact location.
+    where = comment if where and comment.startswith(f"{where}, ") else where
     hint = ", ".join(filter(None, (where, condition(step))))
     hint = hint or ("" if stays_as_typed(command) else "fill in what stands in <> first")
     until = "" if hint or comment.startswith(("longest Ready", "only ", "about ")) else comment.removeprefix("until ")
@@ -104,12 +115,14 @@ def _typed(step: Step, line: str) -> CommandLine:
     return CommandLine(command.rstrip(), until, f"{hint} ({comment})" if hint and not node and comment else hint)
 
 
-# -- what a plan does not know --------------------------------------------------------------------------------------
+# -- Lookups for values that the plan does not know --
 
 
 def _look_up(lines: Iterable[str], view: ClusterView) -> Iterator[str]:
-    """``lines``, with a line that looks up a pod or the label above the first line that needs it. Names of pods can't
-    be known beforehand, because earlier steps replace them."""
+    """Yield ``lines``, inserting a pod or label lookup before the first line that needs it.
+
+    Pod names are not known in advance, because earlier steps replace the pods.
+    """
     known, label = None, False
     for line in lines:
         if "$label" in line and not label:
@@ -130,8 +143,11 @@ def _having(view: ClusterView, names: Sequence[str]) -> str:
 
 
 def _label(node: str, added: bool) -> str:
-    """The command that gives ``node`` ovn-central's label, or takes it away. It fails where several labels place
-    ovn-central, and where the platform would give the label back (:func:`harness.cluster.placement.is_reserved`)."""
+    """Return the command that adds the ovn-central label to ``node`` or removes it.
+
+    The command deliberately fails if ovn-central selects nodes by several labels. A removal also fails if the platform
+    would restore the label (:func:`harness.cluster.placement.is_reserved`).
+    """
     edit = "/ ./d" if added else r"/ ./d; /kubernetes\.io\//d; /k8s\.io\//d; s/=.*/-/"
     look = "if that fails: ovnswap explain platform-label"
     return f"""kubectl label node {word(node)} $(echo "$label" | sed '{edit}')  # {look}"""

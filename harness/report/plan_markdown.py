@@ -1,4 +1,4 @@
-"""A plan as a Markdown runbook: a box to tick, commands to paste, "done when", undo and tolerance for each step."""
+"""Export a plan as a Markdown runbook. Each step has commands, a completion checkbox, a rollback and its tolerance."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ from harness.util.quoting import clean
 
 
 def runbook(plan: Plan, rows: tuple[StepForecast, ...], view: ClusterView, lab: str = "") -> str:
-    """The whole file. ``lab``: which one it is for, if it is for a lab."""
+    """Return the complete Markdown document. ``lab`` names the lab that the plan is for, if any."""
     out = [f"# ovn-central: {prose(subject(plan))}", ""]
     if plan.refusals:
         out += ["**REFUSED: do not run this plan on the cluster as it is.**", ""]
@@ -44,7 +44,7 @@ def runbook(plan: Plan, rows: tuple[StepForecast, ...], view: ClusterView, lab: 
     out += [f"- Digest: `{plan.digest}`", "- Asked by: ____ Approved by: ____ Change: ____ Time: ____", ""]
     for title, lines in change_request(plan, rows, view).items():
         out += [f"### {title}", ""]
-        for parts in (clean(line).split("`") for line in lines):  # commands stand between backticks
+        for parts in (clean(line).split("`") for line in lines):  # Commands are enclosed in backticks.
             out += ["- " + "".join(code(one) if at % 2 else one.replace("<", "&lt;") for at, one in enumerate(parts))]
         out += [""]
     out += [plan_mark(plan), ""]
@@ -56,12 +56,12 @@ def runbook(plan: Plan, rows: tuple[StepForecast, ...], view: ClusterView, lab: 
 
 
 def prose(text: str) -> str:
-    """``text`` on one line, whose ``<`` begin no element: Markdown takes HTML as it is."""
+    """Return ``text`` on one line with ``<`` escaped, because Markdown passes HTML through."""
     return clean(text).replace("<", "&lt;")
 
 
 def code(text: str) -> str:
-    """``text`` as code within a line, between more backticks than it has in a row (CommonMark 6.1)."""
+    """Format ``text`` as inline code, delimited by more backticks than its longest run of them (CommonMark 6.1)."""
     fence = "`" * (1 + max((len(run) for run in re.findall("`+", text)), default=0))
     blank = " " if len(fence) > 1 else ""
     return f"{fence}{blank}{text}{blank}{fence}"
@@ -79,7 +79,7 @@ def _step(
             out += [f"{prose(typed.by_hand[0].upper() + typed.by_hand[1:])}:"] if typed.by_hand else []
             out.append("```bash")
         out.append(typed.command)
-        pasted = not (typed.until or typed.by_hand)  # what comes after a look is not pasted with what comes before it
+        pasted = not (typed.until or typed.by_hand)  # End the code block wherever the reader must check or act.
         out += [] if pasted else ["```"]
         hint = typed.until if typed.until.startswith(("if ", "then, ")) else f"look until {typed.until}"
         out += [f"{prose(hint[0].upper() + hint[1:])}."] if typed.until else []
@@ -93,7 +93,7 @@ def _step(
     return [*out, ""]
 
 
-# -- the head: what a review board needs to approve a plan, on at most two printed pages ------------------------------
+# -- Change request: what a review board needs to approve the plan, in at most two printed pages --
 
 _ID = "Its server's id is gone for good: the node can only join as a new server, with a copy of the data."
 LOST: dict[type[Step], str] = {
@@ -103,11 +103,11 @@ LOST: dict[type[Step], str] = {
     FoundCluster: "What only the lost members had is gone.",
     RestoreBackup: "What was written since the backup is only in the copy that is made first.",
 }
-"""Steps that can't be taken back, and what is lost with each."""
+"""The irreversible step types, and what each one destroys."""
 
 
 def change_request(plan: Plan, rows: tuple[StepForecast, ...], view: ClusterView) -> dict[str, list[str]]:
-    """The sections by their titles, as lines of plain text; commands stand between backticks."""
+    """Return the plain-text lines of each change request section, by title. Commands are enclosed in backticks."""
     typed = replace(Wanted.like(plan), at_once=0).typed
     back = ["There is none: what was begun is finished by `ovnswap resume`."]
     if has_way_back(plan.verb, plan.target.node):
@@ -136,9 +136,12 @@ def change_request(plan: Plan, rows: tuple[StepForecast, ...], view: ClusterView
 
 
 def _impact(plan: Plan, rows: tuple[StepForecast, ...], view: ClusterView) -> Iterator[str]:
-    """What pods feel when ovs-ovn restarts was measured by Kube-OVN's maintainers: a second from outside of the cluster
-    (kubeovn/kube-ovn#1420), some milliseconds between pods (#2291). What new pods feel was measured by
-    ``tests/lab/new_pods.py``; the simulated client goes on writing while kube-ovn-controller restarts."""
+    """Yield the lines that describe the plan's impact on workloads.
+
+    Kube-OVN's maintainers measured the packet loss during an ovs-ovn restart: one second from outside the cluster
+    (kubeovn/kube-ovn#1420), and a few milliseconds between pods (#2291). The delay for new pods was measured with
+    ``tests/lab/new_pods.py``, because the simulated client keeps writing while kube-ovn-controller restarts.
+    """
     times = durations(plan, view)
     if times.seconds:
         waits = ", ".join(

@@ -36,7 +36,7 @@ def script_data(plan: Plan, typed: Sequence[str], text: str) -> list[str]:
     data = json.dumps(
         {**_about(plan), "steps": sealed, "rest": hash_helpers(script_commands(text))}, separators=(",", ":")
     )
-    data = data.replace(" ", "\\u0020")  # editors remove blanks at the end of a line
+    data = data.replace(" ", "\\u0020")  # Editors strip trailing spaces, so escape all spaces.
     lines = [data[at : at + 76] for at in range(0, len(data), 76)]
     return ["# The plan as data, for ovnswap lint, gate and rehearse:", *(f"#= {line}" for line in lines)]
 

@@ -1,6 +1,7 @@
-"""A plan as a shell script: run as a whole or pasted, it looks after each step, and stops where a person must act.
+"""Export a plan as a shell script that can be run or pasted.
 
-It has a call for each step, and the shell functions that these need.
+The script verifies each step and stops when manual action is required. It contains one call per step, plus the shell
+functions that these calls need.
 """
 
 from __future__ import annotations
@@ -35,7 +36,7 @@ _HOW = (
     "A step whose turn has not come is refused.",
 )
 _FUNCTION = re.compile(r"(?:^# .*\n)*^(\w+)\(\) [({](?:.*[)}]\n|\n(?:(?![)}]\n).*\n)*[)}]\n)", re.MULTILINE)
-"""With the comment above it; on one line, or up to a line that has nothing but its end."""
+"""Matches a shell function and the comment above it. The body is one line, or ends at a lone closing bracket."""
 _NO_CODE = re.compile(r"^ *#.*\n|(?:(?<!\w)|(?<=-F))'[^']*'", re.MULTILINE)
 _CALL = re.compile(r"(?<![-$/={.\w\"])(?<!rollout )\w+(?![-=/\w])")
 ALWAYS = ("step", "phase", "note")
@@ -44,13 +45,15 @@ ALWAYS = ("step", "phase", "note")
 def script(
     plan: Plan, rows: tuple[StepForecast, ...], view: ClusterView, times: Durations = UNKNOWN, lab: str = ""
 ) -> str:
-    """The whole file. A refused plan's script has no step, and ends with status 3. ``lab`` names the lab that it is
-    for, if any."""
+    """Return the complete script. ``lab`` names the lab that the plan is for, if any.
+
+    The script for a refused plan has no steps and exits with code 3.
+    """
     head = ["#!/bin/sh", *(f"# {line}" for line in head_lines(plan, rows, times, lab)), f"# digest:  {plan.digest}"]
     if plan.refusals:
         refused = [f"echo {shlex.quote(clean(f'refused: {check.id}: {check.seen}'))} >&2" for check in plan.refusals]
         return "\n".join([*head, *refused, "exit 3"]) + "\n"
-    # What the function note says of the run, and the steps at which the cluster must not be left.
+    # Define the run record that the shell function "note" stores, and the steps at which it is unsafe to stop.
     safe = safe_points(list(plan.steps))
     unsafe = [at for at in range(1, len(safe) + 1) if not all(safe[max(0, at - 2) : at])]
     about = RunRecord("", **Wanted.like(plan).recorded(), command="sh plan.sh", digest=plan.digest, state="").as_dict()
@@ -75,7 +78,7 @@ def script(
 def _steps(
     rows: tuple[StepForecast, ...], typed: tuple[str, ...], undo: tuple[str, ...], times: Durations
 ) -> Iterator[str]:
-    """Each phase, and below it what every step does and its command."""
+    """Yield the script lines for each phase, followed by a comment and a command for each of its steps."""
     safe = safe_points([row.step for row in rows])
     for phase, indexes in by_phase(rows):
         numbers = [at + 1 for at in indexes]
@@ -93,15 +96,15 @@ def _steps(
 
 
 def calls(steps: Sequence[Step], view: ClusterView) -> tuple[str, ...]:
-    """One command for each step. ``view`` is what the plan was made from."""
-    if steps and isinstance(steps[0], ListPods | CheckDirectory):  # the documentation's page, typed as it stands
+    """Return one shell command per step. ``view`` is the cluster view that the plan is based on."""
+    if steps and isinstance(steps[0], ListPods | CheckDirectory):  # Keep the documented procedure verbatim.
         return tuple(_typed(step, lines, view) for step, lines in zip(steps, typed_steps(steps, view), strict=True))
     each = enumerate(zip(steps, foreseen(steps, view), typed_steps(steps, view), strict=True))
     return tuple(step.called(now, first=not at) or _typed(step, lines, view) for at, (step, now, lines) in each)
 
 
 def _typed(step: Step, lines: Sequence[CommandLine], view: ClusterView) -> str:
-    """The step's own commands; a person looks whether it is done."""
+    """Return a call that runs or displays the step's literal commands. The operator verifies the result."""
     command = "; ".join(line.command for line in lines)
     if typed_on(step, command):
         where = lines[0].by_hand
@@ -112,9 +115,12 @@ def _typed(step: Step, lines: Sequence[CommandLine], view: ClusterView) -> str:
 
 
 def functions(used: Iterable[str], *, apart: bool = True, nb_listed: bool = True) -> str:
-    """The definitions of all functions that the commands ``used`` need, and no other: people read them. ``apart``:
-    whether two nodes of the plan are out of each other's reach for a while. ``nb_listed``: whether a pod needs
-    the leader of nb in its NODE_IPS to start."""
+    """Return only the shell functions that the commands in ``used`` need, to keep the script easy to review.
+
+    Args:
+        apart: Whether two of the plan's nodes temporarily cannot reach each other.
+        nb_listed: Whether a pod can start only if its NODE_IPS lists the nb leader.
+    """
     known = _functions()
     if not nb_listed:
         known = {name: text.replace("  keep_nb_listed || exit 0\n", "") for name, text in known.items()}
@@ -130,7 +136,7 @@ def functions(used: Iterable[str], *, apart: bool = True, nb_listed: bool = True
 
 
 def _called(text: str) -> list[str]:
-    """The words that may be calls: none in a comment or a quoted text, no option, variable or word of kubectl's."""
+    """Return the words that may be function calls, ignoring comments, quotes, options, variables and kubectl verbs."""
     return [*_CALL.findall(_NO_CODE.sub("", text)), *re.findall(r"\$\((\w+)", text)]
 
 
@@ -141,12 +147,12 @@ def _functions() -> dict[str, str]:
 
 
 def out_of_reach(steps: Sequence[Step]) -> tuple[str, ...]:
-    """The leaving and the joining address, if their servers can't reach each other."""
+    """Return the departing and joining addresses if their servers cannot reach each other, otherwise ()."""
     return next((step.apart for step in steps if isinstance(step, RollNextPod) and step.apart), ())
 
 
 def settings(steps: Sequence[Step], view: ClusterView) -> list[str]:
-    """The variables that the functions read."""
+    """Return the variable assignments that the shell functions depend on."""
     lines = [f"ns={word(view.namespace)}"]
     if apart := out_of_reach(steps):
         leaving, joining = ((node.name if (node := view.node_at(one)) else "") for one in apart)

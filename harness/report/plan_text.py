@@ -1,4 +1,4 @@
-"""A plan for a person: what it does, whether it may be done, and one line for each phase or step, within 80 columns."""
+"""Format a plan for an 80-column terminal: a summary, the preflight result, and one line per phase or step."""
 
 from __future__ import annotations
 
@@ -25,13 +25,13 @@ PHASES_LEGEND = "TOLERATES: failures that nb/sb survive, at the worst moment > a
 MORE = "Each step: add -v. What to type: --commands, or -f plan.sh for a script."
 HOW = "To type it: add -f plan.sh, a script that looks after each step, or --commands."
 INDENT = " " * 4
-"""Before each command."""
+"""The indentation of commands."""
 _LABEL = 9
-"""Columns of the words in front of the head's lines."""
+"""The width of the label column in the header."""
 
 
 class Line(str):
-    """One line of the plan. ``kind`` says what it is, for colours: head, alarm, warning, phase, step, command."""
+    """A line of plan output. ``kind`` selects its color: head, alarm, warning, phase, step or command."""
 
     kind: str
 
@@ -51,11 +51,10 @@ def plan_lines(
     *,
     details: bool = False,
 ) -> list[Line]:
-    """The head, the steps by phases, and the digest. A refused plan has only the head, unless ``details`` are asked
-    for.
+    """Format the header, the steps grouped by phase, and the digest.
 
-    ``commands`` are printed below their steps; ``lab`` names the lab that the plan is for, if any; ``todo`` are the
-    commands to type next.
+    For a refused plan, return only the header unless ``details`` is set. ``commands`` are printed below their steps.
+    ``lab`` names the lab that the plan is for, if any, and ``todo`` lists the commands to run next.
     """
     lines = head_lines(plan, rows, times, lab, todo, details=details)
     if plan.refusals and not details:
@@ -68,7 +67,7 @@ def plan_lines(
 def summary_lines(
     plan: Plan, rows: tuple[StepForecast, ...], times: Durations, lab: str = "", todo: Sequence[str] = ()
 ) -> list[Line]:
-    """The plan for one screen: a line for each phase, and where the cluster may not be left."""
+    """Format a one-screen summary, with one line per phase and the steps after which it is unsafe to stop."""
     lines = head_lines(plan, rows, times, lab, todo)
     if plan.refusals:
         return lines
@@ -88,7 +87,7 @@ def summary_lines(
 
 
 def _numbers(numbers: Iterable[int]) -> str:
-    """Rising numbers, as ``4-8, 13``."""
+    """Format ascending numbers as ranges, for example ``4-8, 13``."""
     runs = ([n for _, n in run] for _, run in groupby(enumerate(numbers), key=lambda pair: pair[1] - pair[0]))
     return ", ".join(f"{run[0]}-{run[-1]}" if run[1:] else str(run[0]) for run in runs)
 
@@ -102,8 +101,10 @@ def head_lines(
     *,
     details: bool = False,
 ) -> list[Line]:
-    """Whether it may be done, how long it takes, what comes next, and what the checks say. ``details``: also what is
-    fine, and why in this order."""
+    """Format the header: whether the plan is allowed, its duration, the next commands and the check results.
+
+    ``details`` adds the checks that passed and the reason for the order of the steps.
+    """
     takes = f", {spoken(times.total)}" if times.seconds and not times.stopped else ""
     which = "" if plan.procedure == "guarded" else f", {plan.procedure} procedure"
     state = "REFUSED, nothing may be changed yet: " if plan.refusals else ""
@@ -138,14 +139,14 @@ def head_lines(
 
 
 def _labelled(label: str, text: str, kind: str = "") -> list[Line]:
-    """Two columns are left for a script, where these lines are comments."""
+    """Wrap ``text`` after ``label``, leaving two columns free for the comment prefix in exported scripts."""
     return [Line(one, kind) for one in wrapped(clean(text), f"{label}:".ljust(_LABEL), width=WIDTH - 2)]
 
 
 def _table(
     rows: tuple[StepForecast, ...], times: Durations, commands: Sequence[Sequence[str]], *, as_is: bool
 ) -> list[Line]:
-    """One line a step below the title of its phase, and its commands; ``as_is``: long commands are not folded."""
+    """Format one row per step, grouped by phase and followed by its commands. ``as_is`` disables command wrapping."""
     safe = safe_points([row.step for row in rows])
     cells = [
         (str(number), tolerance(row), "yes" if safe[number - 1] else "NO", times.takes(number), times.ends(number), "")
@@ -166,20 +167,20 @@ def _table(
 
 
 def tolerance(row: StepForecast) -> str:
-    """What nb/sb tolerate after a step, and before that the worst instant within it where that is lower."""
+    """Format the failures that nb and sb tolerate after a step, preceded by the minimum during it if that is lower."""
     during, after = margins(row.during), margins(row.after)
     lower = any(row.during[name] < row.after[name] for name in row.after)
     return f"{during} > {after}" if lower else after
 
 
 def by_phase(rows: Sequence[StepForecast]) -> list[tuple[Phase, list[int]]]:
-    """The phases in their order, each with the indexes of its ``rows``."""
+    """Return the phases in order, each with the indexes of its ``rows``."""
     groups = groupby(enumerate(phases_of([row.step for row in rows])), key=lambda pair: pair[1])
     return [(phase, [at for at, _ in group]) for phase, group in groups]
 
 
 def phases_of(steps: Sequence[Step]) -> tuple[Phase, ...]:
-    """The phase of each step, in order. Pods may restart before a kick and after it."""
+    """Return the phase of each step. The roll phase can occur both before and after a kick."""
     looks = next((number for number, step in enumerate(steps) if not step.read_only), len(steps))
     recovers = [number for number, step in enumerate(steps) if step.phase is Phase.RECOVER]
     if any(not steps[number].read_only for number in recovers):

@@ -1,4 +1,4 @@
-"""The last line of a test run: how many tests ran on which backend, so that skipped tests are seen."""
+"""Format the last line of a pytest session, which counts the tests per backend so that skips are visible."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ ALWAYS_LISTED = ("sim", "ovsdb", "kind")
 
 @dataclass(slots=True)
 class Count:
-    """How many tests ran and were skipped on one backend, and why it could not be used ("" if it could)."""
+    """The test counts for one backend. ``reason`` is why the backend was unavailable, or "" if it was available."""
 
     ran: int = 0
     skipped: int = 0
@@ -29,7 +29,7 @@ class Count:
 
 
 def merged(runs: Iterable[Mapping[str, Count]]) -> dict[str, Count]:
-    """The counts of several runs as of one."""
+    """Combine the counts of several test runs."""
     total = {name: Count() for name in BACKENDS}
     for counts in runs:
         for name, count in counts.items():
@@ -43,6 +43,6 @@ def merged(runs: Iterable[Mapping[str, Count]]) -> dict[str, Count]:
 
 
 def summary_line(counts: Mapping[str, Count]) -> str:
-    """``ran on: sim 214, ovsdb 38, kind 0 (skipped: docker not found)``."""
+    """Format a line such as ``ran on: sim 214, ovsdb 38, kind 0 (skipped: docker not found)``."""
     listed = [name for name in BACKENDS if name in ALWAYS_LISTED or counts[name].asked or counts[name].ran]
     return "ran on: " + ", ".join(f"{name} {counts[name]}" for name in listed)

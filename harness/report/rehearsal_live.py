@@ -1,4 +1,4 @@
-"""A rehearsal while it goes on, drawn again and again on a terminal."""
+"""A live terminal display of a rehearsal's progress."""
 
 from __future__ import annotations
 
@@ -14,13 +14,13 @@ from harness.report.rehearsal_text import SPOKEN, coverage, longest
 
 WIDTH = 40
 WAYS = 5
-"""Kinds of failures that are shown."""
+"""The maximum number of violated invariants to display."""
 
 
 class RehearsalLive:
-    """Runs, rate, ends, failures by invariant, coverage and the worst figures so far.
+    """A live display of the run count, rate, outcomes, failures by invariant, coverage and worst metrics.
 
-    Without a console nothing is drawn.
+    If ``console`` is None, nothing is displayed.
     """
 
     def __init__(self, console: Console | None, runs: int, cells: int) -> None:
@@ -42,11 +42,11 @@ class RehearsalLive:
             self._live.stop()
 
     def show(self, tally: Tally, seconds: float, left: str = "") -> None:
-        """``seconds`` is how long it has taken, ``left`` says how long it will."""
+        """Update the display. ``seconds`` is the elapsed time, and ``left`` describes the remaining time."""
         self._tally, self._seconds, self._left = tally, seconds, left
 
     def picture(self) -> RenderableType:
-        """What is on the screen now."""
+        """Render the current state of the display."""
         tally = self._tally
         if tally is None:
             return Text("rehearsing: the first runs are under way")

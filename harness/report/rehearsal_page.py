@@ -1,4 +1,4 @@
-"""A rehearsal as one page: what became of each fault, and every way to fail drawn over time."""
+"""Build the HTML report of a rehearsal, with the outcomes for each fault and timelines of the failures."""
 
 from __future__ import annotations
 

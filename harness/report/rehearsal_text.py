@@ -1,4 +1,4 @@
-"""What a rehearsal found, for people and as data."""
+"""Format the results of a rehearsal as text and as JSON data."""
 
 from __future__ import annotations
 
@@ -21,14 +21,14 @@ from harness.util.quoting import clean
 from harness.util.tagged_text import keep_tags
 
 USUAL = ClusterSpec(members=3, spares=1)
-"""The lab that is used without options."""
+"""The default lab."""
 RATED = 20
-"""Fewest runs from which a rate is computed."""
+"""The minimum number of runs for computing a rate."""
 SPOKEN = {verdict: verdict.value for verdict in Verdict} | {
     Verdict.VOID: "without effect",
     Verdict.LAID: "broken by the fault alone",
 }
-"""How runs ended, in words; as data they are the verdicts' own values."""
+"""The human-readable name of each verdict. JSON output uses the enum values instead."""
 HEADS = {
     Verdict.DONE: "DONE",
     Verdict.REFUSED: "REFUSED",
@@ -42,20 +42,20 @@ LONGEST = {
     "tolerance 0": "time with no failure tolerated",
     "no quorum": "time without quorum",
 }
-"""The worst figures, in words."""
+"""The human-readable name of each worst-case metric."""
 FEW = 3
-"""Up to this many steps are named with their titles."""
+"""The maximum number of steps that are listed with their titles."""
 MOST_PAIRS = 5
-"""Pairs of faults that are named with a way to fail."""
+"""The maximum number of faults or fault pairs in the abbreviated list for one failure."""
 
 
 def subject(case: Case) -> str:
-    """The words of the command line: ``replace OLD --with NEW``."""
+    """Return the procedure's command-line arguments, such as ``replace OLD --with NEW``."""
     return case.wanted.subject
 
 
 def replay(case: Case, words: Words, backend: str = "sim") -> str:
-    """The line that runs ``case`` again, with its story."""
+    """Return the command that replays ``case`` and prints its event log."""
     runs = case.wanted.procedure == "script"
     saved = runs or words.subject != subject(case)
     line = ["ovnswap", "rehearse", *([words.subject] if saved else case.wanted.subject_arguments)]
@@ -66,7 +66,7 @@ def replay(case: Case, words: Words, backend: str = "sim") -> str:
     if not saved:
         line += ["--procedure", case.wanted.procedure] if case.wanted.procedure != "guarded" else []
         line += ["--accept-stall"] * case.wanted.accept_stall + ["--mend"] * case.wanted.mend
-    spec = case.spec  # it gets options for what differs from USUAL
+    spec = case.spec  # Add options only for values that differ from USUAL.
     for name in words.froms:
         line += ["--from", name]
     if words.froms:
@@ -78,7 +78,8 @@ def replay(case: Case, words: Words, backend: str = "sim") -> str:
         line += ["--begin", f"{fault}@{node}"]
     is_drawn = backend == "sim" and (case.depth or case.edits or case.turns or case.seed is not None)
     is_open = not (words.froms or case.hits or is_drawn)
-    usual = {} if is_open else USUAL.versions.options()  # a calm run would begin with the releases in use
+    # A fault-free run would otherwise default to the releases in use.
+    usual = {} if is_open else USUAL.versions.options()
     for option, release in case.spec.versions.options(ovs=backend == "sim").items():
         line += [option, release] if release != usual.get(option) or option in words.typed.split() else []
     line += ["--pace", f"{case.pace:g}"] if case.pace else []
@@ -97,7 +98,7 @@ def replay(case: Case, words: Words, backend: str = "sim") -> str:
 
 
 def plans_words(total: int, pairs: str, schedules: int) -> str:
-    """``3182 single faults``, or what else is tried."""
+    """Describe the number and kind of fault plans, for example ``3,182 single faults``."""
     kinds = {"": "single faults", "covering": "pairs of faults (a covering array)", "all": "pairs of faults"}
     if schedules == 1:
         return f"{total:,} {kinds[pairs]}"
@@ -132,8 +133,10 @@ def _command_for_first_round(found: Rehearsal) -> str:
 
 
 def rehearsal_lines(found: Rehearsal, *, details: bool = True) -> list[str]:
-    """The verdict, whether that is enough to go on, and what comes next; each way to fail with the line that runs it
-    again; the worst figures. ``details``: also each kind of fault, and what happened."""
+    """Format the verdict, any coverage gaps, the failures with their replay commands, and the worst metrics.
+
+    ``details`` adds the event log of each failure and a table of outcomes by fault type.
+    """
     tally = found.tally
     lines, passed = [verdict_line(found)], tally.runs and not tally.bad
     if passed and (gaps := _gaps(found)):
@@ -155,7 +158,7 @@ def rehearsal_lines(found: Rehearsal, *, details: bool = True) -> list[str]:
 
 
 def _figures(found: Rehearsal, *, details: bool) -> Iterator[str]:
-    """The worst figures in cluster seconds, each with its fault; which plan was tried, and on what."""
+    """Yield the worst metrics in cluster seconds with their faults, then the rehearsed plan and the environment."""
     tally, again = found.tally, found.again
     for name, worst in tally.worst.items():
         where = ", ".join(f"{hit.trouble} at step {hit.step}" for hit in worst.case.hits) or "no fault"
@@ -177,7 +180,7 @@ def _figures(found: Rehearsal, *, details: bool) -> Iterator[str]:
 
 
 def _gaps(found: Rehearsal) -> str:
-    """Which kinds of faults were not tried at which steps that change something; "" if none is missing."""
+    """Describe the fault types that were not selected or not tried at every modifying step. Return "" if none."""
     if left := [name for name in fault_catalogue.FAULTS if name not in found.troubles]:
         return f"{len(left)} of {len(fault_catalogue.FAULTS)} fault types were not selected"
     if steps := found.untried:
@@ -194,8 +197,10 @@ def coverage(tally: Tally, cells: int) -> str:
 
 
 class TimeLeft:
-    """How long ``runs`` runs still take. The rate is that of the later half of the runs so far, as the first ones wait
-    for processes to start. ``ends``: when their time is up, on the monotonic clock."""
+    """An estimator of the time remaining for ``runs`` runs. ``ends`` is their deadline on the monotonic clock.
+
+    The rate is based on the most recent half of the runs, because the first runs wait for processes to start.
+    """
 
     def __init__(self, runs: int, ends: float | None = None) -> None:
         self._runs = runs
@@ -215,7 +220,7 @@ class TimeLeft:
 
 
 def progress_line(tally: Tally, runs: int, cells: int, seconds: float, left: str = "") -> str:
-    """A rehearsal while it goes on, in one line."""
+    """Format the progress of a rehearsal as one line."""
     rate = tally.runs / seconds if seconds else 0
     words = [f"{tally.runs}/{runs} runs, {rate:.1f} a second{left}, {tally.bad} bad"]
     if tally.by_invariant:
@@ -225,13 +230,15 @@ def progress_line(tally: Tally, runs: int, cells: int, seconds: float, left: str
 
 
 def longest(tally: Tally) -> list[str]:
-    """The worst figures so far."""
+    """Format the worst value of each metric so far."""
     return [f"{LONGEST[name]} {worst.seconds:.0f} s" for name, worst in tally.worst.items()]
 
 
 def laid_lines(tally: Tally) -> list[str]:
-    """The bad ends that are attributed to the fault alone, because the cluster fails the same way without a procedure.
-    They are listed, since the cluster is broken all the same."""
+    """Format the failures that are attributed to a fault because they also occur without a procedure.
+
+    They are reported because the cluster is still broken.
+    """
     if not tally.laid:
         return []
     lines = ["", "broken by the fault alone, which does the same without a procedure (docs/rehearse.md):"]
@@ -248,7 +255,7 @@ def _times(count: int) -> str:
 
 
 def _by(failing: Failing, *, details: bool = True) -> str:
-    """The faults that lead to ``failing``, with counts; only the most frequent for pairs, or without ``details``."""
+    """List the faults that cause ``failing``, with counts. For pairs or without ``details``, list the most frequent."""
     pairs = any("," in name for name in failing.troubles)
     named = failing.troubles.most_common(MOST_PAIRS if pairs or not details else None)
     words = [f"{name.replace(', ', ' + ')} {count}" for name, count in named]
@@ -278,8 +285,10 @@ def verdict_line(found: Rehearsal) -> str:
 
 
 def table(tally: Tally) -> Iterator[str]:
-    """A row for each fault: how its runs ended, as far as any did so, and the longest stall of nb and sb in cluster
-    seconds. A run with two faults stands in the rows of both; fits a terminal of 80 columns."""
+    """Yield an 80-column table with each fault's outcomes and the longest nb and sb stalls in cluster seconds.
+
+    Outcomes that never occurred have no column. A run with two faults is counted in both rows.
+    """
     ends, stalls = by_single_trouble(tally)
     if any("," in name for name in tally.by_trouble):
         yield "each run stands in the rows of both its faults; -o json tells of each pair"
@@ -293,7 +302,7 @@ def table(tally: Tally) -> Iterator[str]:
 
 
 def by_single_trouble(tally: Tally) -> tuple[dict[str, Counter[Verdict]], dict[str, tuple[float, float]]]:
-    """Ends and longest stalls by single fault. A run with two faults counts for both, or once if both are the same."""
+    """Group outcomes and longest stalls by fault type. A run counts once for each distinct fault type in it."""
     ends: dict[str, Counter[Verdict]] = {}
     stalls: dict[str, tuple[float, float]] = {}
     for names, counts in tally.by_trouble.items():
@@ -306,7 +315,7 @@ def by_single_trouble(tally: Tally) -> tuple[dict[str, Counter[Verdict]], dict[s
 
 
 def story_lines(summary: RunSummary) -> Iterator[str]:
-    """What happened, with its times: steps that took no time are one line."""
+    """Yield the run's timestamped event log. Consecutive steps that took no time are merged into one line."""
     waiting: list[str] = []
     at_last = -1.0
     for at, words in (*summary.story, (-2.0, "")):

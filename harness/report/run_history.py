@@ -1,4 +1,4 @@
-"""A run that is over, from its journal alone: as lines, and as the page that ``--report`` would have drawn."""
+"""Reconstruct a past run from its journal, and format it as text or as the HTML report of ``--report``."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ ENDS = {"finished": "done", "stopped": "stopped", "interrupted": "interrupted", 
 
 @dataclass(frozen=True, slots=True)
 class PastRun:
-    """``about`` is the line of the run's beginning. ``clock`` has the time at which each step was begun, in UTC."""
+    """A run read from a journal. ``about`` is its start event, and ``clock`` holds each step's start time in UTC."""
 
     about: Event
     steps: tuple[RecordedStep, ...]
@@ -33,17 +33,17 @@ class PastRun:
 
     @property
     def subject(self) -> str:
-        """The run's verb and nodes, as far as the journal names them."""
+        """Return the run's verb and nodes, if the journal records them."""
         about = self.about
         spare = f" with {about['spare']}" if about.get("spare") else ""
         return clean(f"{about['verb']} {about.get('node', '?')}{spare}" if "verb" in about else "a run")
 
 
 def last_run(events: Sequence[Event]) -> PastRun:
-    """The last run of a journal. If its end is missing, its verdict is ``cut off``."""
+    """Reconstruct the last run in a journal. If it has no end event, its verdict is ``cut off``."""
     starts = [index for index, event in enumerate(events) if event["event"] == "run"]
     about, after = (events[starts[-1]], events[starts[-1] + 1 :]) if starts else ({}, events)
-    planned = (about.get("plan") or {}).get("steps", ())  # journals of the first releases have no plan
+    planned = (about.get("plan") or {}).get("steps", ())  # Journals from early releases do not include the plan.
     titles = {number: _title({"step": step}) for number, step in enumerate(planned, 1)}
     steps: dict[int, RecordedStep] = {}
     clock: dict[int, str] = {}
@@ -80,7 +80,7 @@ def _title(event: Event) -> str:
 
 
 def past_lines(events: Sequence[Event]) -> list[str]:
-    """The last run, a line for each step, with the clock's time where the journal has it."""
+    """Format the last run with one line per step. Use wall-clock times if the journal has them."""
     run = last_run(events)
     lines = [f"{run.verdict}: {run.subject}"]
     lines += [f"{title + ':':<9}{words}" for title, words in _facts(run)]
@@ -93,7 +93,7 @@ def past_lines(events: Sequence[Event]) -> list[str]:
 
 
 def _facts(run: PastRun) -> list[tuple[str, str]]:
-    """Who did what to which cluster, and the copies that were made."""
+    """Return (label, value) pairs for the run's command, user, host, cluster and backups."""
     told = {**run.about, **next((event for event in run.events if event["event"] == "identity"), {})}
     titles = {"command": "command", "by": "who", "on": "host", "as": "user", "cluster": "cluster"}
     found = [(title, str(told[key])) for title, key in titles.items() if told.get(key)]
@@ -107,12 +107,12 @@ def _facts(run: PastRun) -> list[tuple[str, str]]:
 
 
 def in_a_lab(run_id: str) -> bool:
-    """Whether the run of this name was made in a lab: its name begins with its backend."""
+    """Return whether ``run_id`` belongs to a lab run. A run ID starts with the name of its backend."""
     return run_id.partition("-")[0] in LAB_BACKENDS
 
 
 def past_page(events: Sequence[Event], path: Path) -> Page:
-    """The last run as a page. Journals of the first release lack the servers' roles."""
+    """Build the HTML report of the last run. Journals from the first release do not include server roles."""
     run = last_run(events)
     facts = (("began", str(run.about.get("time", "unknown"))), ("journal", str(path)), *_facts(run))
     return Page(
@@ -123,7 +123,7 @@ def past_page(events: Sequence[Event], path: Path) -> Page:
         replay=(),
         notes=tuple(clean(reason) for reason in run.reasons),
         runs=(Run("What was done", (Shown(_recording(run), "drawn from the journal"),)),),
-        texts=tuple(  # each server's status before and after the run
+        texts=tuple(  # Each server's status before and after the run.
             (clean(f"{event.get('database')} on {event.get('node')}, {event.get('when')}"), str(event.get("text")))
             for event in run.events
             if event["event"] == "status"

@@ -1,4 +1,4 @@
-"""A run while it goes on: plain lines for logs, or a picture that is drawn again and again for a terminal."""
+"""Report the progress of a run, as plain lines for logs or as a live terminal display."""
 
 from __future__ import annotations
 
@@ -20,25 +20,25 @@ from harness.runner import Progress
 from harness.util.quoting import clean
 
 BEFORE, AFTER = 2, 4
-"""Steps that the picture shows around the one that runs: it must fit into a small terminal."""
+"""The number of steps displayed before and after the current one, chosen to fit a small terminal."""
 
 STYLES = {"done": "green", "skipped": "dim", "failed": "bold red", "running": "bold", "to do": "dim"}
 
 
 class Reporter(AbstractContextManager["Reporter"]):
-    """Shows the progress of a run, within a ``with`` block. It never raises because output can't be written."""
+    """A context manager that reports the progress of a run. It never raises because of a failure to write output."""
 
     _margins: Mapping[str, int] = MappingProxyType({})
 
     @abstractmethod
     def __call__(self, progress: Progress) -> None:
-        """The runner did something."""
+        """Report a progress event from the runner."""
 
     def __exit__(self, *error: object) -> None:
         return
 
     def margins(self, values: Mapping[str, int]) -> None:
-        """How many servers of each database may fail, as seen just now."""
+        """Update the number of server failures that each database can currently tolerate."""
         self._margins = dict(values)
 
 
@@ -48,14 +48,14 @@ def _indented_log(progress: Progress) -> str:
 
 
 class PlainReporter(Reporter):
-    """One line for each thing that happened."""
+    """A reporter that prints one line per event."""
 
     def __init__(self, say: Callable[[str], None]) -> None:
         self._say = say
 
     def __call__(self, progress: Progress) -> None:
         if progress.kind == "started" and progress.step.read_only:
-            return  # its outcome follows, and there is nothing that could go wrong in between
+            return  # A read-only step cannot cause harm, so reporting its outcome is enough.
         if progress.kind == "restarted":
             for line in f"[{progress.at:6.1f} s] {_indented_log(progress)}".split("\n"):
                 self._say(line)
@@ -63,30 +63,33 @@ class PlainReporter(Reporter):
         text = clean(progress.text.split("\n")[0]) if progress.kind in ("waiting", "failed", "done") else ""
         place = f"{progress.number:>{len(str(progress.total))}}/{progress.total}"
         line = f"[{progress.at:6.1f} s] {place} {progress.kind:<8} {clean(progress.step.title)}"
-        if progress.kind != "started" and self._margins:  # before the text, which may end with a command to copy
+        # Put the margins first, because the text may end with a command to copy.
+        if progress.kind != "started" and self._margins:
             line += " [" + " ".join(f"{name} {margin(value)}" for name, value in self._margins.items()) + "]"
         self._say(f"{line}{f': {text}' if text else ''}")
 
 
 class Outlook(Protocol):
-    """What a person wants to know of a run besides its steps; each is "" if unknown."""
+    """Status information to display alongside the steps. Each value is "" if it is unknown."""
 
     writes: str
-    """How long the writes of a client wait."""
+    """A description of the client's write latency."""
 
     def members(self) -> str:
-        """How many members are alive."""
+        """Describe how many members are alive."""
 
     def stopping(self) -> str:
-        """Whether one may stop now, and where it would stop."""
+        """Describe whether it is safe to stop now, and where the run would stop."""
 
 
 class LiveReporter(Reporter):
-    """The steps around the one that runs, and below them what a tired person asks: what is awaited, what comes next,
-    how long it still takes, whether one may stop. The clock goes on between two looks.
+    """A live terminal display of the current step and its neighbors.
 
-    ``seconds``: how long each step takes, as far as is known; ``done_when``: what each step waits for; ``log``: where
-    the journal is.
+    The footer shows the awaited condition, the next step, the remaining time and whether it is safe to stop. The timers
+    keep running between polls.
+
+    ``seconds`` holds the expected step durations, where known. ``done_when`` holds each step's completion condition,
+    and ``log`` is the journal's location.
     """
 
     def __init__(
@@ -129,7 +132,7 @@ class LiveReporter(Reporter):
         self._states[self._current] = progress.kind if progress.kind in STYLES else "running"
 
     def picture(self) -> RenderableType:
-        """What is on the screen now."""
+        """Render the current state of the display."""
         first = max(0, min(self._current - BEFORE, len(self._titles) - BEFORE - AFTER - 1))
         last = min(len(self._titles), first + BEFORE + AFTER + 1)
         lines = [
@@ -145,7 +148,7 @@ class LiveReporter(Reporter):
             for name, words in self._footer()
             if words
         ]
-        below = Text()  # where the terminal writes ^C: behind a full line it would need another one
+        below = Text()  # Leave an empty line for the terminal to echo ^C, which would wrap after a full line.
         return Group(*lines, Text(), *footer, below)
 
     def _footer(self) -> Iterator[tuple[str, str]]:
@@ -157,7 +160,7 @@ class LiveReporter(Reporter):
         waiting = self._waiting or (self._done_when[number] if running and number < len(self._done_when) else "")
         yield "waiting", waiting
         yield "next", self._titles[number + 1] if number + 1 < len(self._titles) else "a last look"
-        if len(self._seconds) >= len(self._titles):  # a step that takes longer than usual counts as about to end
+        if len(self._seconds) >= len(self._titles):  # Assume that an overdue step is about to finish.
             rest = max(0.0, self._seconds[number] - (now - self._step_began))
             yield "left", f"about {spoken(rest + sum(self._seconds[number + 1 :]))}"
         may_fail = "  ".join(f"{name} {margin(value)}" for name, value in self._margins.items()) or "not seen yet"

@@ -1,4 +1,4 @@
-"""What became of a run: for people in a few lines and as a page, for programs as JSON."""
+"""Format the outcome of a run as a short text summary, an HTML report or JSON data."""
 
 from __future__ import annotations
 
@@ -24,8 +24,14 @@ from harness.util.quoting import clean
 
 @dataclass(frozen=True, slots=True)
 class Outcome:
-    """A finished run. ``end`` is None if the end state was not read; ``lowest``: the fewest servers that could still
-    fail at any moment of the run, and ``announced`` what the plan said of that; ``recorder``: events of the run."""
+    """The outcome of a run that has ended.
+
+    Attributes:
+        end: The final cluster state, or None if it was not read.
+        lowest: The lowest number of failures that each database could tolerate during the run.
+        announced: The plan's forecast of ``lowest``.
+        recorder: The recorded events of the run.
+    """
 
     plan: Plan
     where: str
@@ -44,13 +50,13 @@ class Outcome:
 
     @property
     def broken(self) -> tuple[str, ...]:
-        """Outages that the plan did not announce, and properties that the end state breaks, lost writes included."""
+        """Return the unexpected outages, lost writes and violations of the final state."""
         outages = tuple(words for words, announced in self.outages.items() if not announced)
         return (*outages, *self.end.lost, *self.end.violations) if self.end is not None else outages
 
     @property
     def outages(self) -> dict[str, bool]:
-        """A sentence for each database that had no majority for a time, and whether the plan announced it."""
+        """Map a message for each database that lost quorum to whether the plan predicted the loss."""
         found = {}
         for name in (name for name, lowest in self.lowest.items() if lowest < 0):
             announced = self.announced.get(name, -1) < 0
@@ -60,14 +66,14 @@ class Outcome:
 
     @property
     def exit_code(self) -> ExitCode:
-        """The code with which the command ends."""
+        """Return the command's exit code."""
         if self.error is not None:
             return self.error.exit_code
         return ExitCode.FAILED if self.broken or (self.end is not None and self.end.problems) else ExitCode.OK
 
     @property
     def word(self) -> str:
-        """One word for what became of it."""
+        """Return the outcome as one word."""
         words = {
             ExitCode.OK: "done",
             ExitCode.FAILED: "failed",
@@ -79,7 +85,7 @@ class Outcome:
 
 
 def outcome_lines(run: Outcome) -> list[str]:
-    """The result, as the last thing on the screen."""
+    """Format the summary that is printed at the end of a run."""
     outcomes = [line.outcome for line in run.steps]
     counts = [f"{outcomes.count(word)} {word}" for word in ("done", "skipped", "failed") if word in outcomes]
     seconds = "seconds" if run.backend == "kube" else "cluster seconds"
@@ -107,7 +113,7 @@ def outcome_lines(run: Outcome) -> list[str]:
 
 
 def client_lines(history: History, end: EndLooks | None) -> list[str]:
-    """What the client that wrote during the run has measured."""
+    """Format the measurements of the client that wrote during the run."""
     if why := not_measured(history):
         return [f"client:  how long writes wait was not measured: {clean(why)}"]
     nb, sb = (len(history.acknowledged(database)) for database in DATABASES)
@@ -126,7 +132,7 @@ def client_lines(history: History, end: EndLooks | None) -> list[str]:
 
 
 def end_lines(end: EndLooks) -> list[str]:
-    """How the cluster was left."""
+    """Format the final state of the cluster."""
     lines = []
     for name, members in end.members.items():
         leader = end.leaders.get(name)
@@ -140,10 +146,12 @@ def end_lines(end: EndLooks) -> list[str]:
 
 
 def outcome_data(run: Outcome) -> dict[str, Any]:
-    """The result for ``-o json``. Times of steps and stalls are cluster seconds, ``began`` and ``ended`` are UTC.
+    """Serialize the outcome for ``-o json``.
 
-    A step's ``stallSeconds`` is the longest wait for an acknowledgement that began during the step or before the next
-    one; null if no client wrote."""
+    Step times and stalls are in cluster seconds, and ``began`` and ``ended`` are in UTC. A step's ``stallSeconds`` is
+    the longest wait for an acknowledgement that started between this step's start and the next step's. It is null if no
+    client was writing.
+    """
     error, history, end = run.error, run.history, run.end
     steps = []
     ends = [*(line.started for line in run.steps[1:]), history.stopped if history is not None else 0.0]
@@ -187,7 +195,7 @@ def outcome_data(run: Outcome) -> dict[str, Any]:
 
 
 def outcome_page(run: Outcome, typed: str) -> Page:
-    """The page of ``run``, however it ended; ``typed`` is what started it."""
+    """Build the HTML report of ``run``, regardless of its outcome. ``typed`` is the command that started it."""
     first, *lines = outcome_lines(run)
     subject = short_subject(run.plan)
     recorder, reasons = run.recorder or Recorder(), run.broken
@@ -198,7 +206,8 @@ def outcome_page(run: Outcome, typed: str) -> Page:
         last = next((step.started if step.ended is None else step.ended for step in reversed(run.steps)), 0.0)
         recorder.happened(last, kind, f"{run.word}: {run.error.seen}")
     recording = recorder.recording(run.backend, run.word, reasons, run.history)
-    without = " and ".join(name for name, value in run.lowest.items() if value < 0)  # a run can finish all the same
+    # A run can complete despite a temporary loss of quorum.
+    without = " and ".join(name for name, value in run.lowest.items() if value < 0)
     facts = [
         ("command", typed),
         ("where", run.where),
@@ -220,7 +229,10 @@ def outcome_page(run: Outcome, typed: str) -> Page:
 
 
 def table_of(lines: Sequence[str]) -> Table:
-    """The ``lines`` of the result as a table of labels and words; a label in capitals marks bad news."""
+    """Convert summary lines to a table of labels and values.
+
+    Highlight rows with an uppercase label, rows labeled "problem" and rows that report a loss of quorum.
+    """
     rows = tuple((name.strip(), clean(rest.strip())) for name, _, rest in (line.partition(":") for line in lines))
     bad = frozenset(
         n for n, (name, words) in enumerate(rows) if name.isupper() or name == "problem" or NO_QUORUM in words

@@ -1,4 +1,4 @@
-"""One look at a cluster, as rows: databases, nodes, and what is not as it should be."""
+"""Summarize a cluster view as a status report with database rows, node rows and findings."""
 
 from __future__ import annotations
 
@@ -21,9 +21,13 @@ from harness.util.tagged_text import has_tag
 
 @dataclass(frozen=True, slots=True)
 class DatabaseRow:
-    """One database as its leader tells it. ``alive``: members that follow the leader, or run where there is none;
-    ``tolerates``: how many more servers may fail, negative without quorum or leader; ``lag``: entries that the slowest
-    voter is behind, None where nobody says."""
+    """The status of one database, as reported by its leader.
+
+    Attributes:
+        alive: The number of members that follow the leader, or that are running if there is no leader.
+        tolerates: The number of further failures tolerated. It is negative without quorum or without a leader.
+        lag: The number of entries by which the slowest voter is behind, or None if unknown.
+    """
 
     name: str
     cluster_id: str
@@ -39,9 +43,13 @@ class DatabaseRow:
 
 @dataclass(frozen=True, slots=True)
 class NodeRow:
-    """One node: what raft, Kubernetes and its disk say of it. ``in_ovn_db_ips`` maps a workload's name to whether its
-    OVN_DB_IPS lists the node; ``servers`` a database to the ids configured there; ``files`` is None if nobody
-    looked."""
+    """The status of one node in Raft, in Kubernetes and on disk.
+
+    Attributes:
+        in_ovn_db_ips: Whether each workload's OVN_DB_IPS lists the node, by workload name.
+        servers: The server IDs configured at the node's address, by database.
+        files: The files in the database directory, or None if it was not inspected.
+    """
 
     name: str
     address: str
@@ -56,23 +64,29 @@ class NodeRow:
 
     @property
     def member(self) -> bool:
-        """Whether raft has a server there, in either database."""
+        """Return whether either database has a server configured on this node."""
         return any(self.servers.values())
 
     @property
     def is_involved(self) -> bool:
-        """Whether anything of ovn-central is there, or should be."""
+        """Return whether the node has a server, pod, label, files or address list entry of ovn-central."""
         listed = self.labelled or self.in_node_ips or any(self.in_ovn_db_ips.values())
         return self.member or listed or self.pod != "-" or bool(self.files)
 
 
 @dataclass(frozen=True, slots=True)
 class Change:
-    """An unfinished change: what was ``seen`` of it, the ``command`` that goes on with it, and ``more`` lines of
-    advice.
+    """An incomplete change.
 
-    ``live``: a run is working on it now. ``nodes``: the nodes that it is about. ``goes_on``: whether the command would
-    get on now; if not, ``first`` says what has to be done before, and ``commands`` do that.
+    Attributes:
+        seen: The evidence of the change.
+        command: The command that continues it.
+        more: Additional lines of advice.
+        live: Whether a run is currently working on it.
+        nodes: The nodes that it affects.
+        first: The problem to fix before ``command`` can succeed, if any.
+        commands: The commands that fix that problem.
+        goes_on: Whether ``command`` could make progress now.
     """
 
     seen: str
@@ -87,8 +101,11 @@ class Change:
 
 @dataclass(frozen=True, slots=True)
 class StatusReport:
-    """What ``ovnswap status`` shows. ``findings`` are checks whose verdict is not ok; a finding that belongs to
-    ``change`` names its command."""
+    """The data displayed by ``ovnswap status``.
+
+    ``findings`` are the checks that did not pass. A finding that is caused by ``change`` refers to the change's
+    command.
+    """
 
     databases: tuple[DatabaseRow, ...]
     nodes: tuple[NodeRow, ...]
@@ -98,34 +115,37 @@ class StatusReport:
 
     @property
     def in_order(self) -> bool:
-        """Whether a change may be asked for: no guarded plan would be refused, and no other change is unfinished."""
+        """Return whether a new change may start: no finding blocks it, and no earlier change is incomplete."""
         return self.change is None and all(check.verdict != preflight.REFUSED for check in self.findings)
 
 
 def overview(
     view: ClusterView, files: Mapping[str, NodeFiles] | None = None, change: Change | None = None
 ) -> StatusReport:
-    """Everything that ``view`` tells, and ``files`` for the nodes whose directories were looked at.
+    """Build the status report from ``view``.
 
-    ``change`` is what is known of a run."""
+    ``files`` holds the contents of the inspected database directories, by node. ``change`` describes a recorded run
+    that is incomplete.
+    """
     hosts = {host for database in DATABASES for host in health.member_hosts(view, database)}
     unknown = (Node("?", host, ready=False) for host in sorted(hosts - {node.address for node in view.nodes}))
     nodes = tuple(_node(view, node, (files or {}).get(node.name)) for node in (*view.nodes, *unknown))
     found = diagnose(view, files, begun=change is not None)
     change = change or _by_hand(view, files, found)
     if change is not None:
-        # A node that is down and has no part in the change would be waited for in vain.
+        # If a node outside the change is down, the change would wait for it forever.
         others = {node.address: node.ready for node in view.nodes if node.name not in change.nodes}
         apart = [check for check in found if not all(others.get(host, True) for host in check.hosts)]
         if not (apart or change.goes_on):
             own = {node.address for node in view.nodes} - {*others}
-            wrong = [check for check in found if needs_way(check) and check.id != "ROLLOUT"]  # the run holds that
+            # The run itself paused the rollout.
+            wrong = [check for check in found if needs_way(check) and check.id != "ROLLOUT"]
             wrong = [check for check in wrong if not has_tag(check.todo, Advice.WAIT)]
             apart = sorted(wrong, key=lambda check: bool(check.hosts) and own.issuperset(check.hosts))
         if apart and not change.live:
             change = replace(change, first=apart[0].todo, commands=apart[0].commands)
-        # The other findings are part of the change: the way out is its end. The plan for that is allowed, so nothing
-        # that forbids a change stands beside them.
+        # The remaining findings are caused by the change, so the fix is to complete it. The plan that completes it is
+        # allowed, so no unrelated finding blocks it.
         todo = "wait for the run" if change.live else f"finish the change: {change.command}"
         found = tuple(
             replace(one, todo=todo, commands=()) if one not in apart and needs_way(one) else one for one in found
@@ -135,8 +155,10 @@ def overview(
 
 
 def _by_hand(view: ClusterView, files: Mapping[str, NodeFiles] | None, found: tuple[Check, ...]) -> Change | None:
-    """The change of a plan that holds ovn-central's rollout though no run is on record: somebody types its commands, or
-    the cluster was read from text."""
+    """Detect an incomplete change from a rollout that a plan paused, when there is no run record.
+
+    This happens if an operator runs the plan's commands manually, or if the cluster state was read from pasted output.
+    """
     if not (found and is_held(view)):
         return None
     rest = WaysOut(view, (files or {}).get).rest_of_change()
@@ -192,12 +214,12 @@ def _node(view: ClusterView, node: Node, files: NodeFiles | None) -> NodeRow:
 
 
 def clients(view: ClusterView) -> tuple[Workload, ...]:
-    """The workloads that carry OVN_DB_IPS."""
+    """Return the workloads that define OVN_DB_IPS."""
     return tuple(workload for workload in view.workloads if "OVN_DB_IPS" in workload.env)
 
 
 def _servers(view: ClusterView, database: Database, address: str) -> tuple[tuple[str, ...], str]:
-    """(ids configured at ``address``, a word about the server there)."""
+    """Return the server IDs configured at ``address`` and a short description of the server's state."""
     entries = [entry for entry in health.members(view, database) if host_of(entry.address) == address]
     told = [status for _, status in view.statuses(database) if host_of(status.address) == address]
     sids = tuple(entry.sid4 for entry in entries)

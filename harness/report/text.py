@@ -1,4 +1,4 @@
-"""Plain text, for pipes, files and terminals alike: the answer comes first, columns line up, commands are never cut."""
+"""Plain-text output for pipes, files and terminals. The verdict comes first, and commands are never split."""
 
 from __future__ import annotations
 
@@ -20,30 +20,30 @@ Rows = tuple[tuple[str, ...], ...]
 
 DATABASE_HEAD = ("DB", "CLUSTER", "TERM", "LEADER", "VOTERS", "ALIVE", "QUORUM", "TOLERATES", "LAG")
 SPARES = 20
-"""Most nodes without any part of ovn-central that are shown."""
+"""The maximum number of nodes to display that are not involved in ovn-central."""
 UNTOLD = "storage-not-asked"
 CONDITIONS = {
     "not-understood": "the line below means nothing bad",
     UNTOLD: "the storage of every server is ok, which no text here tells",
 }
-"""The condition of "safe to work if", by the id of the finding that causes it."""
+"""The conditions that follow "safe to work if", by the ID of the finding that adds them."""
 LATER = "ovs-release"
-"""The warning of an old OVS release. It need not be mended first, so it is not named as the next thing to do."""
+"""The ID of the warning about an old OVS release. It is not urgent, so it is never suggested as the next action."""
 
 
 def columns(rows: Iterable[Sequence[str]]) -> list[str]:
-    """Each column as wide as its widest cell, two blanks between them."""
+    """Align ``rows`` in columns that fit their widest cell and are separated by two spaces."""
     table = [tuple(row) for row in rows]
     widths = [max(map(len, column)) for column in zip(*table, strict=True)]
     return ["  ".join(cell.ljust(w) for cell, w in zip(row, widths, strict=True)).rstrip() for row in table]
 
 
-# -- status ---------------------------------------------------------------------------------------------------------
+# -- Status --
 
 
 def headline(found: StatusReport) -> list[str]:
-    """One line that says whether a change may be asked for, then what to type next."""
-    if (change := found.change) is not None:  # it comes before the findings that it causes
+    """Format the verdict on whether a change may start, followed by the suggested next commands."""
+    if (change := found.change) is not None:  # An incomplete change takes precedence over the findings that it causes.
         word = "a run is under way" if change.live else "a change is half-way"
         spare = ", ".join(f"{row.name} {margin(row.tolerates)}" for row in found.databases)
         lines = [f"{word}: {clean(change.seen)}", f"servers that may fail now: {spare}"]
@@ -60,7 +60,7 @@ def headline(found: StatusReport) -> list[str]:
 
 
 def first_finding(found: StatusReport) -> Check | None:
-    """The finding that has to be repaired first."""
+    """Return the finding to fix first, or None."""
     return next((check for check in found.findings if check.id != LATER), None)
 
 
@@ -74,7 +74,7 @@ def _safe(found: StatusReport) -> str:
 
 
 def _next(check: Check | None) -> list[str]:
-    """The way out of the first finding, each command on a line of its own."""
+    """Format the remediation for ``check`` with one command per line. Without a finding, suggest planning a change."""
     if check is None:
         return ["next: ovnswap plan remove NODE", "or:   ovnswap plan replace NODE --with SPARE"]
     if check.id == UNTOLD:
@@ -87,7 +87,7 @@ def _next(check: Check | None) -> list[str]:
 
 
 def database_rows(found: StatusReport) -> Rows:
-    """A row of cells for each database, in the order of :data:`DATABASE_HEAD`."""
+    """Return the table cells for each database, in the order of :data:`DATABASE_HEAD`."""
     rows = []
     for row in found.databases:
         leader = f"{clean(row.leader)} {row.leader_server}" if row.leader else "none"
@@ -102,14 +102,16 @@ def database_rows(found: StatusReport) -> Rows:
 
 
 def node_head(found: StatusReport) -> tuple[str, ...]:
-    """Titles of :func:`node_rows`; OVN_DB_IPS has one answer for each workload, in the order of its title."""
+    """Return the headings for :func:`node_rows`. The OVN_DB_IPS heading lists the workloads in cell value order."""
     workloads = "/".join(found.nodes[0].in_ovn_db_ips) if found.nodes else ""
     return ("NODE", "IP", "LABEL", "POD", "NODE_IPS", f"OVN_DB_IPS {workloads}".rstrip(), "NB", "SB", "FILES")
 
 
 def node_rows(found: StatusReport) -> Rows:
-    """A row of cells for each node that has to do with ovn-central, and for a few others; YES and NO in capitals mark
-    a mismatch with the raft membership."""
+    """Return the table cells for each node involved in ovn-central, and for up to :data:`SPARES` other nodes.
+
+    An uppercase YES or NO marks a value that is inconsistent with the Raft membership.
+    """
     return tuple(_node(row) for row in _shown(found))
 
 
@@ -120,7 +122,7 @@ def _shown(found: StatusReport) -> list[NodeRow]:
 
 
 def left_out(found: StatusReport) -> list[str]:
-    """A line that says how many nodes :func:`node_rows` leaves out."""
+    """Return a line with the number of nodes that :func:`node_rows` omits, if it omits any."""
     count = len(found.nodes) - len(_shown(found))
     return [f"and {count} more nodes that have nothing of ovn-central (-o json lists them)"] if count else []
 
@@ -139,7 +141,7 @@ def _node(row: NodeRow) -> tuple[str, ...]:
 
 
 def finding(check: Check) -> str:
-    """One line about a check that is not ok."""
+    """Format a failed check or a warning as one line."""
     word = "problem" if check.verdict == REFUSED else "warning"
     return f"{word}  {check.id}  {_told(check)}"
 
@@ -151,14 +153,16 @@ def _told(check: Check) -> str:
 
 
 def status_lines(found: StatusReport, *, wide: bool = False) -> list[str]:
-    """Whether it is safe to work and what to do next; both tables; what else is not as it should be. ``wide``: with all
-    columns, and why each finding matters."""
+    """Format the complete status: the verdict and next action, both tables, and the remaining findings.
+
+    ``wide`` includes all columns and the reason for each finding.
+    """
     others = closing_lines(found, wide=wide)
     return [*headline(found), "", *table_lines(found, wide=wide), *([""] if others else []), *others]
 
 
 def table_lines(found: StatusReport, *, wide: bool = False) -> list[str]:
-    """The tables of databases and nodes; unless ``wide``, without the columns that :data:`USUAL` leaves out."""
+    """Format the database and node tables. Unless ``wide`` is set, omit columns according to :data:`USUAL`."""
     databases = (DATABASE_HEAD, *database_rows(found))
     nodes = (node_head(found), *node_rows(found))
     if not wide:
@@ -183,8 +187,10 @@ USUAL = {
     "POD": "Ready|-",
     "IP": "",
 }
-"""A column is left out if all its cells match its pattern. If the table is still too wide for a terminal, more of these
-columns are left out, in this order."""
+"""The patterns of unremarkable values, by column. A column is omitted if all its cells match.
+
+If the table is still too wide for a terminal, more of these columns are dropped in the order listed.
+"""
 
 
 def _telling(table: Rows) -> Rows:
@@ -197,7 +203,7 @@ def _telling(table: Rows) -> Rows:
 
 
 def closing_lines(found: StatusReport, *, wide: bool = True) -> list[str]:
-    """The findings that the headline does not tell. ``wide``: also why each matters, and what to do about it."""
+    """Format the findings that the headline does not cover. ``wide`` adds their reasons and remediations."""
     told = first_finding(found) if found.change is None else None
     if wide and told is not None and told.id == UNTOLD:
         told = None
@@ -208,12 +214,14 @@ def closing_lines(found: StatusReport, *, wide: bool = True) -> list[str]:
     return [line for check in others for line in (finding(check), *(f"         {clean(c)}" for c in check.commands))]
 
 
-# -- plan -----------------------------------------------------------------------------------------------------------
+# -- Plan --
 
 
 def told_checks(checks: Sequence[Check]) -> Iterator[tuple[str, str, list[str]]]:
-    """(verdict, words, commands): refused checks first, each with its reason and the way out; then warnings; then one
-    entry for all that are ok."""
+    """Yield (verdict, message, commands) for the refusals, then the warnings, then one entry for all passed checks.
+
+    The messages of refusals and warnings include the reason and the remediation.
+    """
     for verdict, word in ((REFUSED, "REFUSED"), (WARN, "warn")):
         for check in (one for one in checks if one.verdict == verdict):
             yield verdict, f"{word} {check.id}: {_told(check)}", [*map(clean, check.commands)]
@@ -223,14 +231,14 @@ def told_checks(checks: Sequence[Check]) -> Iterator[tuple[str, str, list[str]]]
 
 
 def check_lines(checks: Sequence[Check]) -> list[str]:
-    """:func:`told_checks` but for what is fine, each command on a line of its own."""
+    """Format the refusals and warnings from :func:`told_checks`, with each command on its own line."""
     lines = []
     for _, words, commands in told_checks([one for one in checks if one.verdict != OK]):
         lines += [f"check:   {words}", *(f"         {command}" for command in commands)]
     return lines
 
 
-# -- check and verify --------------------------------------------------------------------------------------------------
+# -- Check and verify --
 
 _WORDS = {OK: "ok", REFUSED: "NO"}
 _ORDER = (REFUSED, WARN, OK)
@@ -245,11 +253,13 @@ def checklist(
     *,
     details: bool = False,
 ) -> str:
-    """The ``verdict``, or else whether all is in order, and what comes next; then a line for each check, the refused
-    ones first, with its commands below it.
+    """Format a verdict, the next action and one line per check, with refusals first and commands below each check.
 
-    ``details``: reasons and commands also for checks that are ok. ``told`` rewrites each line, to complete its
-    commands. With the ``form`` json the result is plain data.
+    Args:
+        form: "json" for JSON output.
+        told: A function that completes the commands in the next action and in each check's message.
+        verdict: The first line. By default, it states whether any check was refused.
+        details: Whether to include reasons and commands for passed checks too.
     """
     if form == "json":
         words = {"ticket": verdict} if verdict else {}

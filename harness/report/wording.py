@@ -1,4 +1,4 @@
-"""Phrases that all forms of a plan share: when a step is done, what a margin means, where a command is typed."""
+"""Formatting helpers that all plan formats share, for subjects, fault tolerance and command annotations."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ NO_QUORUM = "NO QUORUM"
 
 
 def said(reason: str) -> str:
-    """A broken property as a sentence: what was seen, when, and which property it is."""
+    """Reformat a violation so that its description comes first, followed by its time and property ID."""
     found = re.fullmatch(r"([SPLMC]\d+): (?:(\d+) s: )?(?:operator: )?(.*)", clean(reason))
     if found is None:
         return clean(reason)
@@ -25,18 +25,18 @@ def said(reason: str) -> str:
 
 
 def margin(value: int) -> str:
-    """How many more servers may fail, in words when the majority is gone."""
+    """Format the number of tolerated failures, or return NO QUORUM if it is negative."""
     return str(value) if value >= 0 else NO_QUORUM
 
 
 def margins(values: Mapping[str, int]) -> str:
-    """nb and sb, as ``1/0``; NO QUORUM once if both have none."""
+    """Format the tolerance of nb and sb as ``1/0``. If both lack quorum, return a single NO QUORUM."""
     words = [margin(values[database.value]) for database in DATABASES]
     return NO_QUORUM if words == [NO_QUORUM, NO_QUORUM] else "/".join(words)
 
 
 def subject(plan: Plan) -> str:
-    """What the plan does to which nodes, with their addresses."""
+    """Return the plan's verb and target nodes, with their addresses."""
     old = f"{plan.old.node} ({plan.old.address})" if plan.old else ""
     new = f"{plan.new.node} ({plan.new.address})" if plan.new else ""
     if plan.verb == "replace":
@@ -45,9 +45,9 @@ def subject(plan: Plan) -> str:
 
 
 def short_subject(plan: Plan) -> str:
-    """What the plan does to which nodes, without addresses."""
+    """Return the plan's verb and target nodes, without addresses."""
     if plan.verb in ("recover", "restore"):
-        from harness.procedures.request import Wanted  # only these are typed without a node
+        from harness.procedures.request import Wanted  # Only these verbs take no node argument.
 
         return Wanted.like(plan).subject
     if plan.old and plan.new:
@@ -56,7 +56,7 @@ def short_subject(plan: Plan) -> str:
 
 
 def lowest_line(rows: tuple[StepForecast, ...]) -> str:
-    """The lowest tolerance of each database on the way, and the first step at which it is reached."""
+    """Format each database's lowest fault tolerance during the plan and the first step that reaches it."""
     found = []
     for database in (db.value for db in DATABASES) if rows else ():
         values = [min(row.during[database], row.after[database]) for row in rows]
@@ -65,22 +65,22 @@ def lowest_line(rows: tuple[StepForecast, ...]) -> str:
 
 
 def typed_on(step: Step, command: str = "") -> str:
-    """The node on which the step's ``command`` is typed; "" where kubectl is."""
+    """Return the node on which ``command`` must run, or "" if it runs wherever kubectl does."""
     is_here = command.startswith(("kubectl ", "pod=$(kubectl "))
     return str(getattr(step, "node", "")) if step.on_node and not is_here else ""
 
 
 def condition(step: Step) -> str:
-    """When the step's commands apply; "" for always."""
+    """Return the condition under which the step's commands apply, or "" if they always do."""
     return f"only if {step.only_if.format(step)}" if step.only_if else ""
 
 
 def stays_as_typed(line: str) -> bool:
-    """Whether a command is complete, without a part to fill in such as ``<ID>``."""
+    """Return whether a command is free of placeholders such as ``<ID>``."""
     return re.search(r"<[A-Z][^<>]*>", line) is None
 
 
 def split_comment(line: str) -> tuple[str, str]:
-    """(command, what the comment behind it says)."""
+    """Split a line into its command and the text of its trailing comment."""
     command, _, comment = line.partition("  # ")
     return command, comment

@@ -1,4 +1,4 @@
-"""Text and commands that fit into 80 columns. A folded command is still one command, and is copied in one piece."""
+"""Wrap text and shell commands to 80 columns. A wrapped command can still be copied and run as one command."""
 
 from __future__ import annotations
 
@@ -8,18 +8,18 @@ import textwrap
 WIDTH = 80
 
 _WORD = re.compile(r"""(?:[^\s'"\\]|'[^']*'|"(?:[^"\\]|\\.)*"|\\.)+""")
-"""A word of a shell's line, with all that is quoted in it."""
+"""Matches one shell word, including its quoted parts."""
 
 _COMMAND = re.compile(
     r"`[^`]+`|\b(?:kubectl|ovnswap|ovn-appctl|ovsdb-tool) .+?(?=; |, | does it| keeps |\.? \(|\. |\)(?:$|[ ;,.])|\.?$)"
 )
-"""A command in a sentence, which stays in one piece."""
+"""Matches a command within a sentence, which must not be split across lines."""
 _PROSE = re.compile(r"(?:warning  |problem  |warn |ok   |NO   )|([A-Za-z ]{1,10}: +)?(?!.*  )\S")
-"""The beginning of a sentence, or its label; a row of a table has columns, and a command of its own is indented."""
+"""Matches the start or the label of a prose line. Table rows and indented commands do not match."""
 
 
 def within_width(line: str) -> list[str]:
-    """``line`` as several, if it is prose and wider than a terminal. A row of a table or a command stays as it is."""
+    """Wrap ``line`` if it is prose and too wide for a terminal. Table rows and commands are left unchanged."""
     begins = _PROSE.match(line)
     if len(line) <= WIDTH or begins is None:
         return [line]
@@ -27,8 +27,10 @@ def within_width(line: str) -> list[str]:
 
 
 def wrapped(text: str, label: str = "", other: str | None = None, width: int = WIDTH) -> list[str]:
-    """``label`` and ``text``, whose other lines begin below the text, or with ``other``. Names are never cut,
-    nor are commands, but in comments."""
+    """Wrap ``text`` after ``label``. Continuation lines align with the text, or start with ``other`` if given.
+
+    Words are never split. Commands are split only if the label starts a comment.
+    """
     lines = textwrap.wrap(
         text if label.lstrip().startswith("#") else _COMMAND.sub(lambda found: found[0].replace(" ", "\0"), text),
         width,
@@ -41,9 +43,9 @@ def wrapped(text: str, label: str = "", other: str | None = None, width: int = W
 
 
 def folded(command: str, indent: int = 0) -> list[str]:
-    """``command`` with a backslash at the end of each line but the last; a comment behind it gets lines of its own.
+    """Wrap ``command`` with backslash continuations, and move a trailing comment to separate lines.
 
-    Only blanks between words are folded, so a single long word, such as a list of addresses, keeps its line.
+    Lines break only between words, so a long word such as an address list can exceed the width.
     """
     if command.startswith("# "):
         return wrapped(command[2:], f"{' ' * indent}# ", f"{' ' * indent}# ")

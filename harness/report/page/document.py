@@ -1,4 +1,4 @@
-"""The content of a report's page, and the page itself: a template with style and pictures inside."""
+"""The content model of an HTML report, and its rendering from a template with inline CSS and charts."""
 
 from __future__ import annotations
 
@@ -20,18 +20,18 @@ from harness.report.wording import said
 from harness.util.quoting import clean
 
 ASKED = "stopped as asked"
-"""The verdict on a run that ended at a safe point because somebody wanted it."""
+"""The verdict of a run that stopped at a safe point at the user's request."""
 GOOD = ("passed", "done", "ok")
 MARKS = {
     **dict.fromkeys(GOOD, ("good", "✓")),
     **dict.fromkeys((ASKED, "interrupted", "partial", "inconclusive"), ("open", "–")),
 }
-"""The colour of a verdict, and its sign; other verdicts are bad."""
+"""The CSS class and symbol for each verdict. Any other verdict is shown as a failure."""
 
 
 @dataclass(frozen=True, slots=True)
 class Table:
-    """A table of words: a caption, its heads, its rows; ``bad`` are the numbers of rows (from 0) that are bad news."""
+    """A text table. ``bad`` holds the zero-based indexes of the rows to highlight as problems."""
 
     caption: str
     heads: tuple[str, ...]
@@ -40,13 +40,13 @@ class Table:
 
     @property
     def wordy(self) -> bool:
-        """Whether the columns would be too narrow on a phone; then each row is shown as a card."""
+        """Return whether the table is too wide for a phone, in which case each row is shown as a card."""
         return len(self.heads) > 3 and any(len(cell) > 40 for row in self.rows for cell in row)
 
 
 @dataclass(frozen=True, slots=True)
 class Shown:
-    """One recording, where it was made, and the line that runs it again."""
+    """A recording to display, with the environment it ran in and the command that replays it."""
 
     recording: Recording
     where: str = ""
@@ -61,7 +61,7 @@ class Shown:
 
 @dataclass(frozen=True, slots=True)
 class Run:
-    """One case: a headline, a note such as how often it came, and its recordings side by side (sim, then ovsdb)."""
+    """One case in the report: a title, a note such as its frequency, and recordings side by side (sim, then ovsdb)."""
 
     title: str
     shown: tuple[Shown, ...]
@@ -70,8 +70,12 @@ class Run:
 
 @dataclass(frozen=True, slots=True)
 class Page:
-    """``verdict`` is one word, ``summary`` the sentence after it; ``facts`` are (name, value) such as procedure and
-    digest; ``replay`` are lines to type; ``tables`` stand before ``runs``, ``texts`` (title, text) behind them."""
+    """The content of an HTML report.
+
+    ``verdict`` is a short result, and ``summary`` is the sentence that follows it. ``facts`` are (name, value) pairs
+    such as the procedure and digest, and ``replay`` lists commands. ``tables`` appear before ``runs``, and the (title,
+    text) pairs in ``texts`` appear after them.
+    """
 
     title: str
     verdict: str
@@ -89,15 +93,16 @@ class Page:
 
 
 def render(page: Page) -> str:
-    """The page as one HTML text: no script, nothing from elsewhere; style and pictures are inside."""
+    """Render the report as self-contained HTML, with inline CSS and charts and no scripts or external resources."""
     style = resources.files("harness.report.page").joinpath("templates/page.css").read_text("utf-8")
     sections = [Section(number, run, tuple(map(_panel, run.shown))) for number, run in enumerate(page.runs, 1)]
-    return _template().render(page=page, style=Markup(style), sections=sections)  # the style has no text of users
+    # The stylesheet contains no user input, so it does not need escaping.
+    return _template().render(page=page, style=Markup(style), sections=sections)
 
 
 @dataclass(frozen=True, slots=True)
 class Section:
-    """One run, ready for the template."""
+    """The template data for one run."""
 
     number: int
     run: Run
@@ -106,7 +111,7 @@ class Section:
 
 @dataclass(frozen=True, slots=True)
 class Panel:
-    """One recording, with its pictures and the same facts in words."""
+    """The template data for one recording: its charts, and the same information as text."""
 
     shown: Shown
     picture: Markup
@@ -117,7 +122,7 @@ class Panel:
 
 def _panel(shown: Shown) -> Panel:
     recording, history = shown.recording, shown.recording.history
-    story = []  # (time, kind, words) of every mark; steps that took no time are one line
+    story = []  # One (time, kind, text) entry per event. Series of instantaneous steps are merged.
     steps = {mark for mark in recording.marks if is_step_start(mark.words)}
     for (at, are_steps), told in groupby(recording.marks, lambda one: (one.at, one.kind is Kind.RUN and one in steps)):
         marks = list(told)

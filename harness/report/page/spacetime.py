@@ -1,6 +1,6 @@
-"""The space-time diagram: a vertical line for each server, a row for each message, in order of time from top to bottom.
+"""Draw space-time diagrams, with a vertical line per server and a row per message in chronological order.
 
-Rows have equal distances; the times are at the left. The arrow of a lost message ends half-way.
+Rows are evenly spaced and have their timestamps on the left. The arrow of a lost message stops midway.
 """
 
 from __future__ import annotations
@@ -16,11 +16,11 @@ APART = 210.0
 ROW = 26.0
 HEAD = 30.0
 FALL = 8.0
-"""Pixels that an arrow falls between sender and receiver, so that its direction can be seen."""
+"""The vertical drop of an arrow in pixels, which makes its direction visible."""
 
 
 def diagrams(run: Recording) -> list[tuple[Database, Markup]]:
-    """One diagram for each database that had messages around the focus."""
+    """Return a diagram for each database that has recorded messages around the event of interest."""
     of = {database: [letter for letter in run.letters if letter.database is database] for database in DATABASES}
     return [(database, _diagram(run, database, letters)) for database, letters in of.items() if letters]
 

@@ -1,4 +1,4 @@
-"""SVG as text: escaped elements, and the scale from seconds to a chart's width."""
+"""Helpers that generate escaped SVG elements and map times to chart coordinates."""
 
 from __future__ import annotations
 
@@ -8,13 +8,16 @@ from dataclasses import dataclass
 from markupsafe import Markup, escape
 
 STEPS = (1, 2, 5, 10, 15, 30, 60, 120, 300, 600, 1200, 1800, 3600, 7200, 14400)
-"""Seconds between two ticks of an axis: the usual divisions of minutes and hours."""
+"""The candidate intervals between axis ticks, in seconds. They are the usual divisions of minutes and hours."""
 TICKS = 10
-"""The most ticks on an axis."""
+"""The maximum number of tick intervals on an axis."""
 
 
 def element(name: str, *children: object, **attributes: object) -> Markup:
-    """``<name a="b">children</name>``: what is no markup is escaped; ``class_`` is ``class``, ``a_b`` is ``a-b``."""
+    """Build ``<name a="b">children</name>``, escaping every value that is not Markup.
+
+    The keyword ``class_`` becomes the attribute ``class``, and ``a_b`` becomes ``a-b``.
+    """
     given = "".join(
         f' {escape(key.rstrip("_").replace("_", "-"))}="{escape(number(value))}"'
         for key, value in attributes.items()
@@ -25,14 +28,14 @@ def element(name: str, *children: object, **attributes: object) -> Markup:
 
 
 def number(value: object) -> object:
-    """Coordinates with one digit after the point, so that a page stays small."""
+    """Round a float to one decimal place to keep the HTML small. Return other values unchanged."""
     return f"{value:.1f}".removesuffix(".0") if isinstance(value, float) else value
 
 
 def picture(
     class_: str, words: str, width: float, height: float, *children: Markup, style: str | None = None
 ) -> Markup:
-    """An ``svg`` element, which ``words`` describe."""
+    """Build an ``svg`` element with ``words`` as its accessible description."""
     title, area = element("title", words), f"0 0 {width:.0f} {height:.0f}"
     return element("svg", title, *children, viewBox=area, style=style, class_=class_, role="img", aria_label=words)
 
@@ -46,7 +49,7 @@ def text(x: float, y: float, words: str, class_: str = "", **attributes: object)
 
 
 def box(x: float, y: float, width: float, height: float, class_: str, words: str = "") -> Markup:
-    """A rectangle that says ``words`` when it is pointed at."""
+    """Build a rectangle with ``words`` as its tooltip."""
     title = [element("title", words)] if words else []
     return element("rect", *title, x=x, y=y, width=max(width, 0.0), height=height, class_=class_)
 
@@ -57,7 +60,7 @@ def line(x1: float, y1: float, x2: float, y2: float, class_: str, **attributes: 
 
 @dataclass(frozen=True, slots=True)
 class Scale:
-    """Seconds from ``began`` to ``ended``, laid out from ``left`` to ``right`` in pixels."""
+    """A linear mapping from the time range ``began`` to ``ended`` onto the pixel range ``left`` to ``right``."""
 
     began: float
     ended: float
@@ -70,7 +73,7 @@ class Scale:
         return self.left + (inside - self.began) / span * (self.right - self.left)
 
     def ticks(self) -> Iterator[float]:
-        """Round times within the scale, the first at or after its beginning."""
+        """Yield evenly spaced round times within the scale's range."""
         span = self.ended - self.began
         step = next((s for s in STEPS if span / s <= TICKS), STEPS[-1])
         at = -(-self.began // step) * step
@@ -80,7 +83,7 @@ class Scale:
 
 
 def clock(seconds: float) -> str:
-    """``75`` as ``1:15``: minutes and seconds of the run."""
+    """Format seconds as minutes and seconds, for example 75 as ``1:15``."""
     sign = "-" if seconds < 0 else ""
     whole = abs(round(seconds))
     return f"{sign}{whole // 60}:{whole % 60:02d}"

@@ -1,5 +1,4 @@
-"""The timeline of one run: steps, faults, the role of every server, how many servers may still fail, and the client's
-writes, on one axis."""
+"""Draw the timeline of a run: steps, faults, server roles, fault tolerance and client writes on one time axis."""
 
 from __future__ import annotations
 
@@ -18,25 +17,25 @@ T = TypeVar("T")
 
 WIDTH = 1000.0
 GUTTER = 210.0
-"""Left of the plot: names."""
+"""The width in pixels of the label column to the left of the plot."""
 ROW = 22.0
 BAR = 16.0
 UNIT = 18.0
-"""Height of one server in the chart of margins."""
+"""The height in pixels that represents one server in the fault tolerance chart."""
 GLYPHS = 7.0
-"""Rough width of a letter in pixels. Words that do not fit into their bar are only in its title."""
+"""The approximate width of a character in pixels. A label that is wider than its bar appears only in the tooltip."""
 STALL = 3.0
-"""A gap between two acknowledgements is drawn from this many seconds on; the client writes once a second."""
+"""The minimum gap between acknowledgements, in seconds, that is drawn as a stall. The client writes once per second."""
 ROLES = ("leader", "follower", "candidate", "joining", "leaving", "disconnected")
 
 
 def timeline(run: Recording) -> Markup:
-    """The chart, as an ``svg`` element that scales with the page."""
+    """Return the timeline as an ``svg`` element that scales with the page."""
     return _Chart(run).drawn()
 
 
 class _Chart:
-    """Rows from top to bottom; ``_y`` is where the next one begins."""
+    """A builder that adds chart rows from top to bottom. ``_y`` is the top of the next row."""
 
     def __init__(self, run: Recording) -> None:
         self._run = run
@@ -75,7 +74,7 @@ class _Chart:
         words = f"Timeline of the run on {self._run.backend}: steps, faults, servers, margins and the client, by time"
         return picture("timeline", words, WIDTH, self._y, *self._parts)
 
-    # -- rows -----------------------------------------------------------------------------------------------------
+    # -- Rows --
 
     def _row(self, name: str, *marks: Markup, class_: str = "name", height: float = ROW) -> None:
         label = text(GUTTER - 24, self._y + 12, name, class_, text_anchor="end")
@@ -119,7 +118,7 @@ class _Chart:
                 yield text(left, self._y + 12, "♛", "on")
 
     def _margin(self, database: Database) -> None:
-        """The margin over time as a step line; the area below zero is filled."""
+        """Draw the database's fault tolerance over time as a step chart. Periods without quorum extend below zero."""
         line_of = self._run.margins.get(database, ())
         known = [margin.servers for margin in line_of if margin.servers is not None]
         if not known:
@@ -138,7 +137,7 @@ class _Chart:
                 marks.append(box(left, zero, wide, height, "below", f"{clock(began)}: no quorum"))
             else:
                 words = f"{clock(began)}: failures tolerated: {left_over}"
-                height = max(height, 5.0)  # no server to spare is what a reader looks for
+                height = max(height, 5.0)  # Keep zero tolerance visible, because it matters most to the reader.
                 marks.append(box(left, zero - height - 1, wide, height + 2, f"above m{min(left_over, 2)}", words))
         self._row("failures tolerated", *marks, height=(top - bottom) * UNIT + 14)
 
@@ -166,12 +165,12 @@ def chart_end(run: Recording) -> float:
 
 
 def spans(seen: Iterable[Seen], ended: float) -> Iterator[tuple[float, float, Seen]]:
-    """(from, to, what was shown) for every change of one server."""
+    """Return (start, end, state) for each observed state of one server."""
     return _steps_of([(item.at, item) for item in seen], ended)
 
 
 def configurations(lanes: Iterable[Lane], ended: float) -> Iterator[tuple[float, float, Seen]]:
-    """(from, to, leader) of every configuration that a leader of the highest term so far had."""
+    """Return (start, end, leader state) for each membership configuration, ignoring leaders of outdated terms."""
     told = [seen for lane in lanes for seen in lane.seen if seen.role == "leader"]
     found: list[tuple[float, Seen]] = []
     highest = 0
@@ -183,6 +182,6 @@ def configurations(lanes: Iterable[Lane], ended: float) -> Iterator[tuple[float,
 
 
 def _steps_of(changes: list[tuple[float, T]], ended: float) -> Iterator[tuple[float, float, T]]:
-    """(from, to, value): each value holds until the next change, the last one to the end."""
+    """Convert changes to (start, end, value) intervals. The last value lasts until ``ended``."""
     times = [*(at for at, _ in changes[1:]), ended]
     return ((began, until, value) for (began, value), until in zip(changes, times, strict=False))
