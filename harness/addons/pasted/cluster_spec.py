@@ -1,9 +1,11 @@
-"""Builds a lab like a real cluster from files: output of kubectl, or database files of its servers.
+"""Build a lab that mirrors a real cluster, from kubectl output or from the servers' database files.
 
-Files are recognised by their content. The lab has the same nodes, addresses, server ids, order of NODE_IPS, election
-timer, releases, namespace, label and directory; with database files also the same terms, votes, logs, snapshots and
-configurations. It begins in order, except for what :mod:`harness.rehearsal.faults.initial` can bring about: members
-without power, kicked ones, and members whose databases had to start anew.
+Files are recognized by content. The lab has the same nodes, addresses, server IDs, NODE_IPS order, election timer,
+versions, namespace, label and directory. Database files also provide the terms, votes, logs, snapshots and
+configurations.
+
+The lab starts healthy, except for conditions that :mod:`harness.rehearsal.faults.initial` can reproduce: members that
+are powered off, were kicked, or had to re-create their databases.
 """
 
 from __future__ import annotations
@@ -36,7 +38,7 @@ KINDS = "the file of a cluster, what kubectl ko nb status and sb status printed,
 
 
 class LabOverrides(Protocol):
-    """Settings that take precedence over the files. None means that the files decide."""
+    """Settings that take precedence over the files. None means that the value comes from the files."""
 
     @property
     def namespace(self) -> str | None: ...
@@ -59,7 +61,7 @@ class LabOverrides(Protocol):
 
 @dataclass(frozen=True, slots=True)
 class LabFromFiles:
-    """The lab, and a sentence for each thing that the files did not say and that was assumed."""
+    """A lab specification, with one sentence for each value that was assumed because the files lack it."""
 
     spec: ClusterSpec
     assumptions: tuple[str, ...]
@@ -67,8 +69,13 @@ class LabFromFiles:
 
 @dataclass(frozen=True, slots=True)
 class Cluster:
-    """What the texts say of a cluster. ``view`` is None if there were only listings, so that database files must name
-    the members; ``named``: (name, address) of nodes, nodes of pods first; ``told``: assumptions."""
+    """The cluster information found in the text inputs.
+
+    Attributes:
+        view: The cluster view, or None if there are only listings. The members then come from database files.
+        named: The (name, address) of each node, starting with the nodes that run pods.
+        told: The assumptions that were made.
+    """
 
     view: ClusterView | None
     named: tuple[tuple[str, str], ...]
@@ -79,15 +86,16 @@ class Cluster:
 
 
 def of(paths: Sequence[str], options: LabOverrides) -> LabFromFiles:
-    """The lab like the cluster of the files ``paths``.
+    """Return a lab that mirrors the cluster described by the files in ``paths``.
 
-    Raises :class:`BadInput` naming the file in which something is wrong, and for a cluster that no lab can be like.
+    Raise :class:`BadInput` if a file is invalid, or if a lab cannot reproduce the cluster.
     """
     databases, texts, files = [], [], TextFiles()
     for path in paths:
         is_database = False
         if path != "-":
-            with suppress(OSError), Path(path).open("rb") as file:  # reading it as text says what is wrong
+            # If the file is unreadable, reading it as text below reports the error.
+            with suppress(OSError), Path(path).open("rb") as file:
                 is_database = database_files.is_database(file.read(16)) and Path(path).stat().st_size <= LARGEST * 4
         if is_database:
             databases.append(database_files.tell(Path(path).absolute(), options.ovs or EXAMPLE_VERSIONS.ovs))
@@ -98,10 +106,11 @@ def of(paths: Sequence[str], options: LabOverrides) -> LabFromFiles:
     found = _cluster(texts, bool(databases), options)
     view, told = found.view, list(found.told)
     releases = _versions(found, options, told)
-    begin: list[tuple[str, Node]] = []  # what has happened to members that have power, by the names of --begin
+    begin: list[tuple[str, Node]] = []  # Initial faults of running members, named as for --begin.
     if view is not None and not databases:
         begin += [("kicked", node) for node, _ in outsiders.find(view) if node.ready]
-        for node in (one for one in view.nodes if one.ready):  # with a new server, and the one whose file is gone
+        # Two members at one address mean that the server lost its file and rejoined with a new ID.
+        for node in (one for one in view.nodes if one.ready):
             if anew := [db for db in DATABASES if health.member_hosts(view, db).count(node.address) > 1]:
                 begin += [("wipe" if len(anew) == len(DATABASES) else f"{anew[0]}-damaged", node)]
     members = _members(databases, view, tuple(node.address for _, node in begin))
@@ -138,11 +147,14 @@ def of(paths: Sequence[str], options: LabOverrides) -> LabFromFiles:
     return LabFromFiles(installed(spec, view) if view is not None else spec, tuple(told))
 
 
-# -- reading --------------------------------------------------------------------------------------------------------
+# Reading the input files.
 
 
 def _agree(files: Sequence[FileSummary]) -> None:
-    """Raises :class:`BadInput` unless the files of each database belong to one cluster and to different servers."""
+    """Raise :class:`BadInput` unless each database's files come from distinct servers of one cluster.
+
+    If there are any files, both databases must have at least one.
+    """
     for database in {one.file.database for one in files}:
         of = [one for one in files if one.file.database is database]
         if len({one.cluster for one in of}) > 1:
@@ -158,7 +170,7 @@ def _agree(files: Sequence[FileSummary]) -> None:
 
 
 def _cluster(texts: Sequence[Text], databases: bool, options: LabOverrides) -> Cluster:
-    """The cluster of the texts. With ``databases``, listings of pods or nodes are enough."""
+    """Parse the text inputs. If there are database files (``databases``), a pod or node listing is sufficient."""
     found = gather(texts) if texts else Gathered()
     statuses = [answer.status for answer in found.answers if answer.status is not None]
     if not statuses and not databases:
@@ -167,7 +179,7 @@ def _cluster(texts: Sequence[Text], databases: bool, options: LabOverrides) -> C
         pods = [(row.pod.node, row.pod.address) for row in rows_of(found.pods)]
         nodes = [(row.node.name, row.node.address) for row in rows_of(found.nodes)]
         return Cluster(None, tuple((name, address) for name, address in (*pods, *nodes) if name and address))
-    if not found.pods:  # a made-up listing, in which nodes get names from their addresses
+    if not found.pods:  # Synthesize a pod listing, with node names derived from the addresses.
         hosts = sorted({host_of(entry.address) for status in statuses for entry in status.servers}, key=_numbers)
         lines = (f"ovn-central-{n} 1/1 Running 0 1d {host} {_made_up(host)}" for n, host in enumerate(hosts))
         texts = [*texts, Text("the statuses", "\n".join(lines))]
@@ -176,14 +188,16 @@ def _cluster(texts: Sequence[Text], databases: bool, options: LabOverrides) -> C
     return Cluster(known.view, tuple((node.name, node.address) for node in known.view.nodes), told)
 
 
-# -- what they say ----------------------------------------------------------------------------------------------------
+# Deriving the lab's settings.
 
 
 def _members(
     databases: Sequence[FileSummary], view: ClusterView | None, troubled: tuple[str, ...] = ()
 ) -> tuple[str, ...]:
-    """Hosts of the members, which must be the same in both databases; the hosts in ``troubled`` are members before that
-    happens to them."""
+    """Return the member addresses, which must be the same in both databases.
+
+    The addresses in ``troubled`` count as members, because their initial fault is injected after the lab starts.
+    """
     found: dict[Database, tuple[str, ...]] = {}
     for database in DATABASES:
         told = [one for one in databases if one.file.database is database]
@@ -206,7 +220,7 @@ def _members(
 
 
 def _order(members: tuple[str, ...], found: Cluster, options: LabOverrides, told: list[str]) -> tuple[str, ...]:
-    """The members in the order of NODE_IPS."""
+    """Return the members in NODE_IPS order."""
     if options.node_ips:
         listed = tuple(part.strip() for part in options.node_ips.split(","))
         if sorted(listed) != sorted(members):
@@ -222,7 +236,7 @@ def _order(members: tuple[str, ...], found: Cluster, options: LabOverrides, told
 
 
 def _versions(found: Cluster, options: LabOverrides, told: list[str]) -> Versions:
-    """Releases from the options, else from the files, else the example's."""
+    """Return the versions, taken from the options, the files or the example defaults, in that order of precedence."""
     versions = override_versions(EXAMPLE_VERSIONS, options.kubernetes, options.kube_ovn, options.ovs)
     seen = found.view.versions if found.view is not None else Versions(kubernetes=versions.kubernetes)
     known = {"kubernetes": found.knows(Fact.KUBERNETES), "kube_ovn": bool(seen.kube_ovn), "ovs": bool(seen.ovs)}
@@ -243,7 +257,7 @@ def _versions(found: Cluster, options: LabOverrides, told: list[str]) -> Version
 
 
 def _ids(view: ClusterView, members: Sequence[str]) -> Iterator[ServerId]:
-    """Ids of the members' servers, as far as they are known."""
+    """Yield the members' server IDs. Use the four-digit prefix if the full ID is unknown."""
     for database in DATABASES:
         whole = {host_of(status.address): status.server_id for _, status in view.statuses(database)}
         entries = health.members(view, database)
@@ -260,5 +274,5 @@ def _numbers(address: str) -> tuple[int, int]:
 
 
 def _made_up(address: str) -> str:
-    """A node's name, made from its address."""
+    """Derive a node name from an address."""
     return address.replace(":", "-").strip("-")

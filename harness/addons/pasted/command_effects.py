@@ -1,4 +1,4 @@
-"""What a command may have changed of a cluster, so that what was looked at before is old."""
+"""Determine which parts of a cluster a command may have changed, which makes earlier output about them stale."""
 
 from __future__ import annotations
 
@@ -12,35 +12,35 @@ from harness.addons.cmdline.normalize import bare, plain, with_namespace
 from harness.addons.cmdline.read_only import silent
 
 Parts = frozenset[str]
-"""Parts of a cluster that are looked at: ``nb``, ``sb``, :data:`PODS` and :data:`NODES`."""
+"""A set of observable parts of a cluster: ``nb``, ``sb``, :data:`PODS` and :data:`NODES`."""
 NODES, PODS = "the nodes", "the pods"
 NOTHING: Parts = frozenset()
 BOTH = frozenset({"nb", "sb"})
 SERVERS = BOTH | {PODS}
-"""What changes where a pod of ovn-central ends or begins."""
+"""The parts that change when an ovn-central pod stops or starts."""
 ALL = SERVERS | {NODES}
 
 _OURS = re.compile(r"\bov[ns](?:[ns]b|db)?(?![a-z])|kube-ovn|openvswitch|/origin\b|kubectl-ko")
-"""What only Kube-OVN, OVN or OVS is called."""
+"""Names that are specific to Kube-OVN, OVN or OVS."""
 _CENTRAL = re.compile(r"central|\bovn-[ns]b|kube-ovn-tls|--all\b|(?<![\w-])\$\w|\$[({]|<\w+>|\{\}")
-"""The pods of the databases, or pods that a variable names."""
+"""Arguments that may refer to the database pods, including variables and placeholders."""
 _READS = re.compile(
     r"-h|-V|-[nv]*[LS][nv]*|--?(?:help|version|list|dry-run(?:=.*)?|check|status)|(?:get|list|describe)(?:-[a-z-]+)?|"
     r"ls|show|status|diff|info|version|logs?|history|plan|ps|inspect|images|top|search|is-\w+|health|view|print|test|"
     r"ping|neigh|route"
 )
-"""A word that says that a program only prints something."""
+"""An argument that indicates a read-only command."""
 _ACTS = re.compile(
     r"(?i)-{0,2}(?:\w+\.)?(?:re-?(?:boot|set|start|build|move|place|store|size|init)|stop|start|terminate|del|add|"
     r"deallocate|destroy|migrate|halt|power|shut|suspend|kill|kick|upgrade|(?:un)?install|apply|sync|roll|scale|set(?=-))"
     r"(?:ete|off|down|back)?(?-i:(?![a-z]))[\w-]*"
 )
-"""A word that says that a program changes something: ``delete``, ``del-master``, ``RebootInstance``, ``vm.power``."""
+"""An argument that indicates a change, such as ``delete``, ``del-master``, ``RebootInstance`` or ``vm.power``."""
 _PROSE = re.compile(r"(?i)the|an?|to|is|was|we|i|of|and|now|then|[^ -~].*")
 
 
 def effects(command: str) -> Parts:
-    """The parts of the cluster that ``command`` may have changed: also in loops, behind a pipe and in ``$(...)``."""
+    """Return the parts of the cluster that ``command`` may have changed, including in loops, pipes and ``$(...)``."""
     found, nodes = NOTHING, [grammar.parse(command).root_node]
     while nodes:
         node = nodes.pop()
@@ -54,7 +54,7 @@ def effects(command: str) -> Parts:
 
 
 def databases(text: str) -> Parts:
-    """The databases that ``text`` names; both if it names none."""
+    """Return the databases that ``text`` mentions, or both if it mentions neither."""
     return frozenset(name for name, form in _NAMES if form.search(text)) or BOTH
 
 
@@ -79,7 +79,7 @@ def _of(words: list[str]) -> Parts:
 
 
 def _usual(words: list[str]) -> list[str]:
-    """``words`` with the usual name of their program, in place of a path or an alias."""
+    """Return ``words`` with a program path or alias replaced by the program's standard name."""
     program, *rest = words or [""]
     name = posixpath.basename(program.lstrip("\\")).removesuffix(".exe")
     if name in ("ko", "kubectl-ko"):
@@ -96,8 +96,10 @@ _CONTAINERS = re.compile(r"docker|podman|nerdctl|crictl|ctr")
 
 
 def _inside(words: list[str]) -> str | None:
-    """The command that is run by this one, in a pod, on a machine or by a shell; "" if there is none, None if it only
-    opens a shell there."""
+    """Return the nested command that ``words`` runs in a pod, on another host or in a shell.
+
+    Return "" if there is no nested command, and None if the command only opens an interactive shell.
+    """
     program, *rest = words
     if program == "kubectl" and "exec" in rest:
         inner = plain(words)[3:]
@@ -116,7 +118,7 @@ def _inside(words: list[str]) -> str | None:
 
 
 def _without_options(words: list[str], valued: str) -> list[str]:
-    """From the first word on that is no option. ``valued`` are the letters that take a value."""
+    """Strip the leading options from ``words``. ``valued`` lists the option letters that take a value."""
     while words and words[0].startswith("-"):
         words = words[2 if len(words[0]) == 2 and words[0][1] in valued else 1 :]
     return words
@@ -130,12 +132,12 @@ _OF_OBJECTS = (
 
 
 _MACHINES = re.compile(r"(?i) (?:\w*machines?|\w*controlplanes?|kcp|baremetalhosts?|bmh|vmi?)(?:\.\S+)?[ /]")
-"""Kinds of Cluster API, Metal3 and KubeVirt, whose controllers make and end machines."""
+"""Cluster API, Metal3 and KubeVirt kinds whose controllers create and delete machines."""
 
 
 def _kubectl(typed: list[str]) -> Parts:
     (_, *words), namespace = with_namespace(typed)
-    words = words[words[:1] == ["adm"] :]  # oc adm drain
+    words = words[words[:1] == ["adm"] :]  # For example, oc adm drain.
     text, verb = " ".join(words), words[0] if words else ""
     if verb == "ko":
         done = SERVERS if re.match(r"ko (?:[ns]b restore|reload)\b", text) else NOTHING
@@ -163,7 +165,7 @@ def _server(program: str, *rest: str) -> Parts:
 
 
 def _tool(program: str, *rest: str) -> Parts:
-    """``cluster-to-standalone`` is a backup, unless the file that it makes, its first, is where servers have theirs."""
+    """Return the affected databases. ``cluster-to-standalone`` is only a backup, unless it writes below ``/etc/``."""
     is_backup = rest[:1] == ("cluster-to-standalone",) and "/etc/" not in " ".join(rest[1:2])
     return NOTHING if is_backup else databases(" ".join(rest))
 
@@ -182,7 +184,7 @@ def _service(program: str, *rest: str) -> Parts:
 
 
 def _process(program: str, *rest: str) -> Parts:
-    """A container or a process, by a name of ours, or by a number, which may be of any."""
+    """Treat a container or process command as a change if it has an OVN name, or an ID that could be any process."""
     text = " ".join(rest)
     some = r"ov[ns]|control-plane|\b(?=[a-f]*\d)[0-9a-f]{3,}\b|\$|(?<![%-])\b\d+\b| -f?af?\b|--all"
     return SERVERS if rest[:1] not in (("run",), ("build",)) and re.search(some, text) else NOTHING
@@ -193,7 +195,7 @@ def _helm(program: str, *rest: str) -> Parts:
 
 
 def _script(program: str, *rest: str) -> Parts:
-    """A script may have changed anything, unless it only sets up the shell."""
+    """Assume that a script changed everything, unless it only sets up the shell environment."""
     sets_up_shell = program in ("source", ".") and re.search(
         r"rc$|profile|completion|activate$|\.?env$", " ".join(rest)
     )
@@ -201,8 +203,10 @@ def _script(program: str, *rest: str) -> Parts:
 
 
 def _other(program: str, *rest: str) -> Parts:
-    """A program that is not known here may have changed anything, if its words say that it acts, or name the servers.
-    Behind the prompt ``#`` there may be a remark in its place."""
+    """Assume that an unknown program changed everything if its arguments contain an action or name the servers.
+
+    Prose is ignored, because the text after a ``#`` prompt may be a comment.
+    """
     if not re.fullmatch(r"[A-Za-z][\w.-]*", program, re.ASCII) or any(map(_PROSE.fullmatch, (program, *rest))):
         return NOTHING
     acts = any(_ACTS.fullmatch(word) or re.search(r"^ovn-central-|^/etc/origin|_[ns]b_ovsdb$", word) for word in rest)
@@ -237,4 +241,4 @@ _PROGRAMS: tuple[tuple[re.Pattern[str], Callable[..., Parts]], ...] = tuple(
         (r".*", _other),
     )
 )
-"""Programs by their names, and what they change."""
+"""Program name patterns, each with a function that returns the changed parts. The first match is used."""

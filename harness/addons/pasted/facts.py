@@ -1,4 +1,4 @@
-"""Collects everything that a set of texts says, each fact with its source, before it is combined."""
+"""Collect the facts from all inputs, each with its source, before they are merged."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ from harness.util.terminal_text import plain
 T = TypeVar("T")
 
 MOST_OF_ERROR = 100
-"""Most lines of a text that contains nothing but a server's error."""
+"""The number of lines to search for a server error in an input that has no other content."""
 
 _OTHER_SYSTEMS = (
     (re.compile(r"\b(?:ovnkube-\w+|openshift-ovn-kubernetes)"), "OVN-Kubernetes"),
@@ -38,14 +38,14 @@ _OTHER_SYSTEMS = (
     (re.compile(r"\bovn-central/\d+"), "Charmed OVN"),
     (re.compile(r"\bmicroovn\b"), "MicroOVN"),
 )
-"""Words of systems that have OVN, too, and other ways to place and change its databases."""
+"""Patterns that identify other OVN-based systems, which deploy and change their databases differently."""
 
 PASTE = "paste what these print: kubectl ko nb status; kubectl -n kube-system get pod -o wide"
 
 
 @dataclass(slots=True)
 class Gathered:
-    """The content of all texts. Lists are in the order of the texts."""
+    """The facts from all inputs. Lists are in input order, unless :func:`gather` sorts them by time."""
 
     pods: list[Listing[PodRow]] = field(default_factory=list)
     nodes: list[Listing[NodeRow]] = field(default_factory=list)
@@ -56,27 +56,26 @@ class Gathered:
     others: list[OtherDatabase] = field(default_factory=list)
     workloads: list[WorkloadRow] = field(default_factory=list)
     scaled: list[tuple[Source, int]] = field(default_factory=list)
-    """How many pods ovn-central is told to have, where no table or object says it."""
+    """Desired replica counts of ovn-central that come from neither a table nor an object."""
     files: list[details.Files] = field(default_factory=list)
     node_ips: list[tuple[Source, tuple[str, ...]]] = field(default_factory=list)
     pods_node_ips: list[tuple[Source, tuple[str, ...]]] = field(default_factory=list)
-    """NODE_IPS of pods, which may be older than the Deployment's."""
+    """NODE_IPS values from pods, which may be older than the Deployment's value."""
     enable_ssl: list[str] = field(default_factory=list)
     changes: list[Between] = field(default_factory=list)
     troubles: list[Between] = field(default_factory=list)
     releases: details.Releases = field(default_factory=details.Releases)
     errors: list[tuple[Source, str]] = field(default_factory=list)
-    """Errors that are alone in a text, so that their server is unknown."""
+    """Errors that are the only content of an input, so the server that reported them is unknown."""
     strangers: list[tuple[str, BadInput]] = field(default_factory=list)
-    """Names of texts that have nothing about the cluster, each with the error for the case that the other texts tell
-    too little."""
+    """The names of inputs without cluster information, each with the error to raise if the rest is insufficient."""
     logs: list[LogLine] = field(default_factory=list)
     namespaces: list[str] = field(default_factory=list)
-    """Namespaces in commands about ovn-central."""
+    """The namespaces used in commands that query ovn-central."""
 
     @property
     def size(self) -> int:
-        """How many things were found."""
+        """The number of facts found."""
         releases = (self.releases.kubernetes, self.releases.ovs, *self.releases.kube_ovn)
         told: list[object] = [*self.answers, *self.storage, *self.node_ips, *self.files, *filter(None, releases)]
         told += [*self.pods_node_ips, *self.enable_ssl]
@@ -85,13 +84,15 @@ class Gathered:
 
     @property
     def has_state(self) -> bool:
-        """Whether anything tells how the cluster is."""
+        """Whether any input describes the state of the cluster."""
         return bool(self.answers or self.storage or self.pods or self.nodes or self.objects or self.workloads)
 
 
 def gather(texts: Sequence[Text]) -> Gathered:
-    """All that ``texts`` say. Raises :class:`BadInput` if none has anything about the cluster, and for relevant content
-    that can't be read."""
+    """Collect the facts from ``texts``.
+
+    Raise :class:`BadInput` if no input has cluster information, or if relevant content cannot be parsed.
+    """
     found = Gathered()
     for text in texts:
         before, logged = found.size, len(found.logs)
@@ -124,13 +125,14 @@ def gather(texts: Sequence[Text]) -> Gathered:
     if found.others and not found.has_state:
         raise found.others[0].refused()
     if found.logs and not found.has_state:
-        log, why = found.logs[0], "a log tells what was then, and not how the cluster is now"  # the first says most
+        # The first log line is the most informative.
+        log, why = found.logs[0], "a log tells what was then, and not how the cluster is now"
         raise log.source.refused(f"{log.meaning}: {log.text}", why=why, todo=f"ovnswap explain {log.id}; {PASTE}")
     return found
 
 
 def _check_system(text: Text) -> None:
-    """Raises :class:`Refused` for the pods or containers of another system than Kube-OVN."""
+    """Raise :class:`Refused` if the input shows pods or containers of a system other than Kube-OVN."""
     for form, name in _OTHER_SYSTEMS if re.search(rf"{CENTRAL}(?!/\d)", text.content) is None else ():
         if (found := form.search(text.content)) is not None:
             source = Source(text.name, text.content.count("\n", 0, found.start()) + 1)
@@ -140,7 +142,7 @@ def _check_system(text: Text) -> None:
 
 
 def _in_time(told: list[T], sources: Sequence[Source]) -> list[T]:
-    """``told`` in the order of time, where that is known of all; the last of them counts."""
+    """Sort ``told`` by time if every source has a timestamp, so that the newest item is last."""
     times = [source.at for source in sources if source.at is not None]
     return [told[n] for n in sorted(range(len(told)), key=times.__getitem__)] if len(times) == len(told) else told
 
@@ -160,7 +162,7 @@ def _read(found: Gathered, section: Section, told: Asked) -> None:
         found.pods_node_ips += details.pods_node_ips(section)
         found.scaled += details.replicas(section)
         found.enable_ssl += details.enable_ssl(section)
-        found.releases.read(section)  # of objects, nodes have the images of years
+        found.releases.read(section)  # Not done for objects, because a Node lists cached images that may be years old.
     whole = not told.lists_some
     for part in tables_of(pods):
         found.pods.append(Listing(part[0].source, part, whole, is_object or all(row.whole for row in part)))
@@ -170,13 +172,13 @@ def _read(found: Gathered, section: Section, told: Asked) -> None:
         found.nodes.append(Listing(each[0].source, each, whole, is_wide))
     if described := tuple(tables.described_nodes(section)):
         found.nodes.append(Listing(described[0].source, described, is_all=False, is_wide=False))
-        if not all(row.node.ready for row in described):  # a finding tells of it
+        if not all(row.node.ready for row in described):  # A finding already reports the NotReady node.
             understood.update(number for number, line in section.lines() if line.startswith((" ", "Taints:")))
     for answer in answers(section):
         understood |= {*range(answer.source.line, answer.last + 1)}
         if isinstance(answer, Answer) and answer.status is None:
             understood |= {number for number, line in section.lines() if classify_error(line) is not None}
-            if not (answer.pod or answer.host):  # nobody knows whose it is
+            if not (answer.pod or answer.host):  # The server that reported the error is unknown.
                 found.troubles.append(Between(answer.source, answer.error, frozenset({answer.database.value})))
         if isinstance(answer, Answer):
             found.answers.append(answer)
@@ -192,7 +194,7 @@ def _read(found: Gathered, section: Section, told: Asked) -> None:
 
 
 def _objects(found: Gathered, section: Section) -> tuple[list[PodRow], list[NodeRow], bool]:
-    """(pods, nodes, whether there are any objects); other objects are added to ``found``."""
+    """Return the section's pods and nodes, and whether it has any objects. Add other objects to ``found``."""
     pods, nodes, is_object = [], [], False
     for one in objects(section):
         is_object = True
@@ -212,7 +214,7 @@ def _objects(found: Gathered, section: Section) -> tuple[list[PodRow], list[Node
 
 
 def _only_error(text: Text) -> tuple[Source, str]:
-    """The error of a server, if the text has nothing else. Raises :class:`BadInput` for any other text."""
+    """Return the server error in an input that has no other facts. Raise :class:`BadInput` if there is none."""
     lines = plain(text.content).split("\n")
     shown = "\n".join(
         undecorated(line, lambda words: classify_error(words) is not None) for line in lines[:MOST_OF_ERROR]
@@ -230,14 +232,14 @@ def _only_error(text: Text) -> tuple[Source, str]:
     raise BadInput(f"{text.name} has nothing that tells of the cluster{begins}", todo=PASTE)
 
 
-# -- whether all texts are of one cluster ------------------------------------------------------------------------------
+# Checking that all inputs describe one cluster.
 
 MOST_SHOWN = 3
-"""Addresses that a message names of each cluster."""
+"""The maximum number of addresses that an error message shows for each cluster."""
 
 
 class _Part(NamedTuple):
-    """One output: ``marks`` are the addresses, ids and names in it."""
+    """The output of one command. ``marks`` holds the addresses, IDs and names in it."""
 
     source: Source
     what: str
@@ -249,9 +251,11 @@ class _Part(NamedTuple):
 
 
 def check_one_cluster(texts: Iterable[Gathered]) -> None:
-    """Raises :class:`BadInput` if the outputs fall into groups that share no address, id or name. Two groups count as
-    two clusters only if both have addresses of one family, or both a status: a node may have two families, and a
-    database has one."""
+    """Raise :class:`BadInput` if the outputs form groups that share no address, ID or name.
+
+    Two groups are separate clusters only if both have addresses of the same IP family, or both have a status. A node
+    can be dual-stack, but a database uses a single family.
+    """
     groups: list[list[_Part]] = []
     for part in (part for found in texts for part in _outputs(found)):
         same = [group for group in groups if any(part.marks & other.marks for other in group)]
@@ -285,7 +289,7 @@ def _outputs(found: Gathered) -> Iterator[_Part]:
 
 
 def _kinds(group: list[_Part]) -> set[str]:
-    """The families of the group's addresses, and "status" if it has a status with addresses."""
+    """Return the IP families in a group, plus "status" if it contains a status with addresses."""
     families = {"IPv6" if ":" in address else "IPv4" for part in group for address in part.addresses}
     return families | {"status" for part in group if part.what.endswith("status") and part.addresses}
 

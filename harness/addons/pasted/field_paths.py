@@ -1,4 +1,4 @@
-"""Finds the full path of a missing field in a Kubernetes object."""
+"""Find the full path of a missing field in a Kubernetes object."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Kube-OVN's objects: as the texts show them, or else as its installer makes them."""
+"""Derive Kube-OVN's objects from the input, using the installer's defaults for anything that is missing."""
 
 from __future__ import annotations
 
@@ -20,8 +20,11 @@ DIRECTORY = "/etc/origin/ovn"
 
 @dataclass(frozen=True, slots=True)
 class Installation:
-    """What is known of ovn-central's Deployment. ``unsupported``: what its object shows that no procedure is made
-    for, why, and what to do; ``complaint``: why its object could not be read."""
+    """The known settings of the ovn-central Deployment.
+
+    ``unsupported`` holds the problem, cause and fix if no procedure supports this installation. ``complaint`` is the
+    reason why the object could not be parsed.
+    """
 
     label: tuple[str, str] = LABEL
     directory: str = DIRECTORY
@@ -32,8 +35,10 @@ class Installation:
 
 
 def installation(found: Gathered, nodes: Sequence[Node], hosts: Sequence[Node], namespace: str) -> Installation:
-    """``hosts`` are the nodes that run ovn-central, ``nodes`` all known ones, with their labels as far as they were
-    seen."""
+    """Determine how ovn-central is installed.
+
+    ``hosts`` lists the nodes that run ovn-central. ``nodes`` lists all known nodes, with any labels in the input.
+    """
     item = central(found, namespace)
     releases = sorted(set(found.releases.kube_ovn))
     release = releases[0] if len(releases) == 1 else ""
@@ -52,7 +57,7 @@ def installation(found: Gathered, nodes: Sequence[Node], hosts: Sequence[Node], 
         why = "the file lacks what a plan would change"
         lost = seen, why, f"run collect.sh again, or add what this prints: {hole.command}", "partly-told"
         return Installation(release=release, unsupported=lost)
-    # All hosts have the label that places ovn-central: that of control-plane nodes, if they have no other in common.
+    # Every host has the label that ovn-central selects. If the hosts share only reserved labels, use their role label.
     common = set.intersection(*(set(node.labels.items()) for node in hosts)) if hosts else set()
     roles = sorted(common) if all(placement.is_reserved(key) for key, _ in common) else []
     label = next((pair for pair in roles if pair[0].startswith("node-role.")), LABEL)
@@ -65,17 +70,18 @@ def installation(found: Gathered, nodes: Sequence[Node], hosts: Sequence[Node], 
 
 
 def central(found: Gathered, namespace: str) -> Found | None:
-    """The object of ovn-central; the last one if it was printed several times."""
+    """Return the last ovn-central object in ``namespace``, or None if the input has none."""
     here = [one for one in found.objects if (one.item.get("metadata") or {}).get("name") == CENTRAL]
     here = [one for one in here if (one.item["metadata"].get("namespace") or namespace) == namespace]
     return here[-1] if here else None
 
 
 def node_ips(found: Gathered, namespace: str, given: Sequence[str] | None = None) -> tuple[str, ...]:
-    """NODE_IPS as it is ``given``, of the Deployment, or of a pod; () if no text has it.
+    """Return NODE_IPS from ``given``, the Deployment or a pod, in that order of precedence, or () if it is unknown.
 
-    Raises :class:`BadInput` if two texts differ, or for a wrong list, and :class:`Refused` for a hosted control plane,
-    whose members have no addresses of nodes."""
+    Raise :class:`BadInput` if the list is invalid or two inputs disagree. Raise :class:`Refused` for a hosted control
+    plane, whose members do not use node addresses.
+    """
     if given is not None:
         if len(set(given)) != len(given) or not given or not all(map(is_ip, given)):
             todo = "kubectl -n kube-system get deployment ovn-central -o yaml | grep -A1 NODE_IPS"
@@ -101,10 +107,10 @@ def node_ips(found: Gathered, namespace: str, given: Sequence[str] | None = None
 def workloads(
     found: Gathered, told: Installation, pods: Sequence[Pod], counts: tuple[int, int], value: str, namespace: str
 ) -> tuple[tuple[Workload, ...], bool]:
-    """(the objects that a plan changes, whether the clients' objects were seen).
+    """Return the workloads that a plan changes, and whether the clients are known from the input.
 
-    Missing objects are assumed to be as Kube-OVN's installer makes them: with the addresses ``value``, and ``counts``
-    of nodes that run ovn-central, and of all nodes.
+    Missing objects are assumed to match Kube-OVN's installer, with the address list ``value``. ``counts`` is the number
+    of nodes that run ovn-central, followed by the total number of nodes.
     """
     seen: dict[str, Workload] = {}
     for one in found.objects:
@@ -121,7 +127,7 @@ def workloads(
     usual = [_client("Deployment", CONTROLLER, CONTROLLER, value, counts[0], release)]
     usual += [_client("DaemonSet", "ovs-ovn", "ovs", value, counts[1], release)]
     assumed = {one.name: one for one in (made, *usual, *monitor)}
-    for row in found.workloads:  # tables tell the numbers of pods
+    for row in found.workloads:  # Tables provide the pod counts.
         if row.name not in seen:
             assumed[row.name] = replace(
                 assumed[row.name], replicas=row.replicas, updated=row.updated, ready=row.ready, available=row.available
@@ -130,8 +136,10 @@ def workloads(
 
 
 def check_place(found: Gathered) -> None:
-    """Raises :class:`Refused` where the objects are those of a cluster whose databases are elsewhere
-    (``installMode=dataPlaneOnly`` or ``hcp`` of Kube-OVN's chart)."""
+    """Raise :class:`Refused` if the objects belong to a cluster whose databases run elsewhere.
+
+    This applies to ``installMode=dataPlaneOnly`` and ``hcp`` in Kube-OVN's chart.
+    """
     for one in found.objects:
         if (one.item.get("metadata") or {}).get("name") == CONTROLLER:
             spec = one.item["spec"]["template"]["spec"]
@@ -142,7 +150,7 @@ def check_place(found: Gathered) -> None:
 
 
 def check_scale(found: Gathered, namespace: str) -> None:
-    """Raises :class:`Refused` where ovn-central is told to have no pod, and nothing that runs was seen later."""
+    """Raise :class:`Refused` if ovn-central is scaled to 0 and no later pod listing or status exists."""
     item = central(found, namespace)
     counts = [(row.source, row.replicas) for row in found.workloads if row.name == CENTRAL]
     counts += [(item.source, item.item.get("spec", {}).get("replicas", 1))] if item is not None else []
@@ -162,8 +170,11 @@ def check_scale(found: Gathered, namespace: str) -> None:
 
 
 def _clients_are_elsewhere(found: Gathered, namespace: str) -> bool:
-    """Whether a list of all Deployments has ovn-central and no kube-ovn-controller, as in other clusters' control plane
-    (``installMode=controlPlaneOnly`` of Kube-OVN's chart). A table proves nothing: people cut it down to a row."""
+    """Return whether a complete list of Deployments contains ovn-central but not kube-ovn-controller.
+
+    This indicates a control plane for other clusters (``installMode=controlPlaneOnly`` in Kube-OVN's chart). Tables are
+    not sufficient evidence, because users often paste only one row.
+    """
     listed = [(row.name, False) for row in found.workloads]
     for one in found.objects:
         meta = one.item.get("metadata") or {}
@@ -173,7 +184,7 @@ def _clients_are_elsewhere(found: Gathered, namespace: str) -> bool:
 
 
 def _lists_all(source: Source) -> bool:
-    """Whether the command that printed this, if there is one, lists all objects of its kinds."""
+    """Return whether the command behind ``source`` lists all objects of its kinds. Assume so if it is unknown."""
     told = asked(Section(source.name, source.command, 0, ""))
     if not told.program:
         return True
@@ -200,9 +211,9 @@ def _central(pods: Sequence[Pod], node_ips: str) -> Workload:
 
 
 def _client(kind: str, name: str, app: str, value: str, count: int, release: str) -> Workload:
-    """A workload that connects to ovn-central, with all of its ``count`` pods up to date.
+    """Build a client workload of ovn-central, with all ``count`` pods up to date.
 
-    ``ovs-ovn`` has the strategy OnDelete before Kube-OVN v1.12.1 (dist/images/install.sh); that is also assumed for an
+    Before Kube-OVN v1.12.1, ``ovs-ovn`` uses the OnDelete strategy (dist/images/install.sh). The same is assumed for an
     unknown release.
     """
     strategy = "OnDelete" if kind == "DaemonSet" and _numbers(release) < (1, 12, 1) else "RollingUpdate"

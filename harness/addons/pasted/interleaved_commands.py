@@ -1,4 +1,4 @@
-"""Lines between the looks at a cluster: commands that change something, what they print, and words about a fault."""
+"""Detect changes and faults in a terminal log: mutating commands, their output, and remarks about problems."""
 
 from __future__ import annotations
 
@@ -16,44 +16,46 @@ _RESULT = re.compile(
     r"(?:created|configured|(?:force )?deleted|patched|scaled|restarted|(?:un)?labell?ed|(?:un)?cordoned|drained|"
     r"evicted|(?:un)?tainted|edited|(?:env|image) updated|replaced|resumed|paused|rolled back)\b.*"
 )
-"""What kubectl prints when it has changed something."""
+"""The confirmation that kubectl prints after a change."""
 _KICKED = re.compile(r"started removal|sent removal request to leader\b.*|initiating transfer of leadership\b.*")
-"""What ovsdb-server answers to ``cluster/kick`` and others (ovsdb/raft.c)."""
+"""The replies of ovsdb-server to ``cluster/kick`` and similar commands (ovsdb/raft.c)."""
 _DONE = re.compile(
     r"(?:evicting pod \S*ovn-central|[Rr]elease \"[^\"]*ovn[^\"]*\" (?:has been|uninstalled)|\[Step \d+/\d+\] |"
     r"(?:finish )?restore nb db file|removed '\S+/ovn/|The system (?:is going down|will (?:reboot|power off))|"
     r"Waiting for deployment \"ovn-central\" rollout).*"
 )
-"""What a drain, Helm, Kube-OVN's install.sh and plugin, ``rm -v``, a machine and a rollout print while they change."""
+"""Progress output of a drain, Helm, Kube-OVN's install.sh and plugin, ``rm -v``, a shutdown or a rollout."""
 _LEAD = re.compile(
     r"(?P<prompt>(?:(?<![\d-])[%>]|[#$\u276f\u27a4\u00bb\u03bb\u2717]|\u279c +\S+)\s+|[\]~][#$]|\\\w*>)|"
     r"^[\s\d:.,/()*+-]*\s|^|[:`\u3000-\u9fff\uff00-\uffef]\s*|\b(?:ran|run|did|typed|executed|then) +|COMMAND="
 )
-"""What stands before a command: a prompt, the number of a list or of ``history``, or words that tell of it."""
+"""Text that can precede a command: a prompt, a list or ``history`` number, or a word such as "ran"."""
 _RUNS = re.compile(r"\./\S+\.sh\b|k -|(?:sudo |/usr/bin/)(?:k -|reboot|\S+\.sh$)")
 _HAS_COMMANDS = re.compile(r"^ *(?:- )?(?:[Cc]ommand|Args|args):$|\"command\":", re.MULTILINE)
-"""Marks the description of a pod: the commands in it are its containers', and nobody has typed them."""
+"""A marker of a pod description. Its commands belong to containers, and were not run by the user."""
 _OTHER_POD = re.compile(r"(?!.*\bovn-central-)\s*(?:\S+\s+){1,2}\d+/\d+\s+[A-Za-z]\S*\s+\d+\b.*")
-"""The row of a pod that has no database."""
+"""A table row for a pod other than ovn-central."""
 _CRASHES = re.compile(
     r"\s*(?:\S+\s+)?(?:pod/)?(?:kube-ovn-controller|ovs-ovn|etcd|kube-(?:apiserver|scheduler|controller-manager))-\S+"
     r"\s+\d+/\d+\s+\S*BackOff\b"
 )
-"""The row of a pod that does not start, and that plans rely on: a client, or a part of Kubernetes."""
+"""A table row for a pod in BackOff that plans depend on: an OVN client or a Kubernetes component."""
 _COUNTED = re.compile(r"^\S+Z\|\d+\||\d\d:\d\d:\d\d|(?<![\w-])\d{4,}")
-"""What differs between lines of a log that say the same: times, counters and ports."""
+"""Timestamps, counters and ports, which are ignored when log lines are deduplicated."""
 _LOGGED = re.compile(r"^\S+Z\|\d+\|")
-"""The time and number of a line in a log of OVS."""
+"""The timestamp and sequence number of an OVS log line."""
 LONGEST = 1000
-"""Most characters of a line that are looked at."""
+"""The maximum number of characters to inspect in a line."""
 
 
 class Between(NamedTuple):
-    """A line that tells of a change or of a fault.
+    """A line that indicates a change or a fault.
 
-    ``parts`` of the cluster that it is about: their next look tells the result. ``about``: words that must name a node
-    or pod of the cluster for the line to count; "" if it always counts. ``pod``: where the command ran, "" if unknown.
-    ``lasts``: no later look settles it.
+    Attributes:
+        parts: The affected parts of the cluster. Later output about them shows the result.
+        about: Text that must name a node or pod of the cluster for the line to apply, or "" if it always applies.
+        pod: The pod in which the command ran, or "" if unknown.
+        lasts: Whether the line remains relevant regardless of later output.
     """
 
     source: Source
@@ -65,8 +67,10 @@ class Between(NamedTuple):
 
 
 def changes(section: Section) -> Iterator[Between]:
-    """The section's command, if it changes something, and the changes in its output: commands behind any prompt or in a
-    sentence, and what programs print when they have changed something."""
+    """Yield the section's command if it changes the cluster, and any changes that its output shows.
+
+    The output is searched for commands after any prompt or inside a sentence, and for confirmations of changes.
+    """
     typed = effects(section.command) if section.command else NOTHING
     if typed:
         yield Between(section.source(section.line - 1), section.command, typed)
@@ -96,43 +100,48 @@ def _typed_in(line: str) -> Parts:
 
 
 def troubles(section: Section, pod: str, understood: Collection[int]) -> Iterator[Between]:
-    """The lines that tell of a fault, except those whose numbers are ``understood``; a remark in place of the command,
-    or behind it, counts too."""
+    """Yield the lines that indicate a fault, skipping the line numbers in ``understood``.
+
+    A comment that replaces or follows the command is also checked.
+    """
     remark = section.command.rpartition(" #")[2].strip()
     is_changed = section.line - 1 in understood
     if is_remark(remark) and not is_changed and not begins(remark):
         yield from _trouble(section.source(section.line - 1), remark, "", "")
     context = "" if understood or re.fullmatch(r"ssh \S+", section.command) else section.command
     last = {_COUNTED.sub("", line): (number, line[:LONGEST]) for number, line in section.lines()}
-    for number, line in sorted(last.values()):  # logs say the same thousands of times
+    for number, line in sorted(last.values()):  # Logs can repeat a message thousands of times.
         if _CRASHES.match(line):
             yield Between(section.source(number), " ".join(line.split()), BOTH, lasts=True)
         elif number not in understood and _OTHER_POD.match(line) is None and not is_told(line) and HINT.search(line):
             for one in _trouble(section.source(number), line.strip(), context, pod):
-                yield one._replace(lasts=False) if is_changed else one  # a look tells what came of the change
+                yield one._replace(lasts=False) if is_changed else one  # Later output shows the result of the change.
 
 
 def _trouble(source: Source, line: str, command: str, pod: str) -> Iterator[Between]:
-    """A line counts if it is grave, or tells of a trouble with the databases, a machine or something that has a name.
-    A person's sentence about the databases counts whatever it says."""
+    """Yield the line if it reports a severe error, or a problem with the databases, a machine or a named object.
+
+    A user's remark about the databases is included unless all of its words are known to be harmless.
+    """
     is_ours, is_said, both = DATABASE.search(line) is not None, is_remark(line), f"{command} {line}"
     if GRAVE.search(line) or (is_ours and is_said and tells_of_trouble(line, surely=False)):
         about = ""
     elif TROUBLE.search(line) or (is_said and tells_of_trouble(line, surely=True)):
         about = "" if DATABASE.search(both) or (is_said and MACHINE.search(line) and " logs " not in command) else both
     elif is_said and not line[0].isdigit() and tells_of_trouble(line, surely=False):
-        about = line.split(maxsplit=1)[0] if line.isascii() else line  # a sentence about a node begins with its name
+        # A sentence about a node starts with the node's name.
+        about = line.split(maxsplit=1)[0] if line.isascii() else line
     else:
         return
     parts = databases(both) if DATABASE.search(both) else BOTH
     yield Between(source, line, parts, about, pod, lasts=is_ours and PASSING.search(line) is None)
 
 
-# -- words by which a line tells of a fault, in English and Chinese ----------------------------------------------------
+# English and Chinese words that indicate a fault.
 
 _FLAGS = re.IGNORECASE | re.ASCII
 _FOREIGN = "\u00c0-\u024f\u0370-\u1fff\u3040-\ud7ff"
-"""Letters that English does not have."""
+"""Ranges of non-English letters."""
 
 DATABASE = re.compile(
     r"\bovn-central|\bovn-?[ns]b|\bovsdb|OVN_(?:North|South)|(?<![\w.-])(?:nb|sb)(?:ctl)?(?![\w-]|\.\w)|/etc/\S*ovn\b|"
@@ -159,7 +168,7 @@ TROUBLE = re.compile(
     r"超时|满了",
     _FLAGS,
 )
-"""Words of a fault or a change."""
+"""Words that indicate a fault or a change."""
 GRAVE = re.compile(
     r"I/O error|Input/output error|Read-only file system|Out of memory|\b100% packet loss|Active: (?:failed|inactive)|"
     r"^inactive$|^/dev/(?!loop|sr)\S+ .* (?:100|9[89])% |Kubelet stopped posting|Pressure +True\b|"
@@ -167,15 +176,15 @@ GRAVE = re.compile(
     r"^Taints: +node.kubernetes.io/|\(Unauthorized\)|^ovn-[ns]b +<none>|\bkube-ovn\b.* (?:pending-\w+|failed) |"
     r"certificate has expired|^[ns]b db status *$|closed by remote host|^kube_ovn_db_status\b.* 0$"
 )
-"""What programs print of a fault that may be one of the cluster, whatever they name."""
+"""Program output that may indicate a cluster fault, regardless of which object it names."""
 PASSING = re.compile(
     r"connect|time[d ]*out|leader not exists|rom server|etcdserver|returned an error|\|[A-Z]{3,4}\||\.go:\d", _FLAGS
 )
-"""An error of a moment, or a line of a log: a later look tells how it is now."""
+"""A transient error or a log line, which later output supersedes."""
 HINT = re.compile(
     rf"{GRAVE.pattern}|{TROUBLE.pattern}|[{_FOREIGN}]|\b[a-z']+ [a-z']+ [a-z']+\b|\S [a-z]+ [a-z]+$", _FLAGS
 )
-"""A quick filter: a line that has none of this can't tell of a fault."""
+"""A cheap prefilter. A line that does not match cannot indicate a fault."""
 
 _OF_PROGRAMS = re.compile(r"\S  +\S|\t|[=|{}<>\"]|(?<!/)/\w|^[A-Z][\w ]*: +\S+$| --?[a-z]|^NAME(?:SPACE)? ")
 _DENIES = re.compile(r"\b(?:not?|never|cannot|without|wrong|bad|odd|strange|decommission\w*)\b|n't\b|read-only", _FLAGS)
@@ -187,19 +196,21 @@ _HARMLESS = re.compile(
     r"正常|健康|日志|信息|节点|集群|然后|接着|执行|当前|目前|一下|情况|命令|[南北]向|数据库|库|列表|一切|备份",
     _FLAGS,
 )
-"""Words of headings, and of sentences that say that all is well."""
+"""Words used in headings and in statements that the cluster is healthy."""
 
 
 def is_remark(line: str) -> bool:
-    """Whether a person has written ``line``, and no program."""
+    """Return whether ``line`` appears to be written by a person rather than by a program."""
     if re.search(f"[{_FOREIGN}]", line):
         return True
     return _OF_PROGRAMS.search(line) is None and len(re.findall(r"(?<!\S)[A-Za-z']{2,}[,.:!?]?(?!\S)", line)) >= 2
 
 
 def tells_of_trouble(remark: str, *, surely: bool) -> bool:
-    """Whether ``remark`` has a word of trouble or denies something; unless ``surely``, also whether it has any word
-    that is not known to be harmless."""
+    """Return whether ``remark`` contains a fault word or a negation.
+
+    Unless ``surely`` is set, also return true if it contains any word that is not known to be harmless.
+    """
     if TROUBLE.search(remark) or _DENIES.search(remark):
         return True
     rest = _HARMLESS.sub(" ", re.sub(r"[\w.-]*[\d-][\w.-]*", " ", DATABASE.sub("-", remark), flags=re.ASCII))

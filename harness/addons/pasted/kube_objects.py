@@ -1,7 +1,7 @@
-"""Kubernetes' objects in a text, as ``kubectl get -o json`` and ``-o yaml`` print them: lists and single ones.
+"""Parse Kubernetes objects and lists from the output of ``kubectl get -o json`` and ``-o yaml``.
 
-A listing may have thousands of objects of which few matter. JSON is decoded one object after another, and of YAML,
-which takes much longer, only what may matter is decoded at all.
+A list may have thousands of objects, of which few are relevant. JSON is decoded one object at a time. YAML is much
+slower to decode, so irrelevant objects are skipped without decoding them.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ KINDS = ("Node", "Pod", "Deployment", "DaemonSet", "StatefulSet")
 _WITH_TEMPLATE = ("Deployment", "DaemonSet", "StatefulSet", "ReplicaSet")
 """The kinds of apps/v1 that have ``spec.template``."""
 LARGEST_YAML = 64 * 1024 * 1024
-"""Characters; decoding them takes a minute."""
+"""The maximum YAML size in characters. Decoding this much takes about a minute."""
 
 _SAVE = "save what kubectl prints into a file: kubectl get ... -o json >FILE"
 _DECODER = json.JSONDecoder()
@@ -40,15 +40,17 @@ _EMPTY = re.compile(r"""^\W*(?:(?:kind|apiVersion)\W+\w+\W+)*items["']?:\s*\[\s*
 _BEGINS = re.compile(r"^[ \t]*[\[{](?=\s*(?:[\"{\[\n}\]]|$))", re.M)
 _OURS = re.compile(r'"(?:kind|apiVersion|serverVersion)"')
 _QUOTED_KEYS = re.compile(r"""^([ -]*)["']([A-Za-z][\w./-]*)["']:(?=\s)""", re.M)
-"""Of YAML that quotes all that it can."""
+"""A mapping key in YAML that quotes its keys."""
 _BETWEEN = re.compile(r"[\s,]*")
-"""It matches everywhere."""
+"""The separator between list items. It can be empty, so a match never fails."""
 
 
 @dataclass(frozen=True, slots=True)
 class Found:
-    """One object. ``item`` has at least ``kind``; ``listed``: it is one of a list, as kubectl prints it where no name
-    was given."""
+    """A parsed object, whose ``item`` always has a ``kind`` key.
+
+    ``listed`` is true if the object is part of a list, which kubectl prints when no name is given.
+    """
 
     source: Source
     item: Object
@@ -56,9 +58,9 @@ class Found:
 
 
 def objects(section: Section) -> Iterator[Found]:
-    """The objects in ``section`` that may tell of the cluster; an empty list of Deployments as an object ``List``.
+    """Yield the relevant objects in ``section``. An empty list of Deployments yields one object of kind ``List``.
 
-    Raises :class:`harness.errors.BadInput` for JSON or YAML of Kubernetes that is damaged or cut off.
+    Raise :class:`harness.errors.BadInput` if Kubernetes JSON or YAML is malformed or truncated.
     """
     text = section.text
     if _QUOTED_KEYS.search(text) is not None and _BEGINS.search(text) is None:
@@ -95,8 +97,10 @@ def _of_json(section: Section) -> Iterator[Found]:
 
 
 def _decoded(text: str, start: int) -> Iterator[tuple[Any, int, int]]:
-    """(object, where it begins, where to go on) for each object of the list, or for the single one, at ``start``; at
-    last (None, ...) with the end of all."""
+    """Yield (object, start offset, end offset) for the object at ``start``, or for each item if it is a list.
+
+    The last tuple has None as its object, and the end offset of the whole document.
+    """
     found = _LIST.match(text, start)
     if found is None:
         item, end = _DECODER.raw_decode(text, start)
@@ -117,8 +121,10 @@ def _decoded(text: str, start: int) -> Iterator[tuple[Any, int, int]]:
 
 
 def _relevant(item: Any, source: Source, *, listed: bool) -> Iterator[Found]:
-    """``item``, if it may tell of the cluster. Raises BadInput for what is a pod, a node or a workload by its content,
-    and has another kind."""
+    """Yield ``item`` if it is relevant.
+
+    Raise :class:`BadInput` if its content is that of a pod, node or workload, but its ``kind`` does not match.
+    """
     if not isinstance(item, dict):
         return
     if item.get("kind") not in KINDS and item.get("apiVersion", "v1") in ("v1", "apps/v1"):
@@ -146,7 +152,7 @@ def _check_kind(item: Object, source: Source) -> None:
 
 
 def _flat(item: Any) -> Iterator[Any]:
-    """``item``, or what is in it, if it is a list of objects."""
+    """Yield ``item``, or recursively yield its items if it is a list."""
     inside = item if isinstance(item, list) else item.get("items") if isinstance(item, dict) else None
     if isinstance(inside, list):
         for one in inside:
@@ -165,7 +171,7 @@ _YAML_PARTS = re.compile(r"^\s*[\"']?(?:containers|nodeInfo)[\"']?\s*:", re.M)
 
 
 def _of_yaml(section: Section) -> Iterator[Found]:
-    import yaml  # takes long to load, and most texts have none
+    import yaml  # Imported lazily, because it is slow to load and most inputs have no YAML.
 
     from harness.util.yaml_loader import TooManyValues, load
 
@@ -189,7 +195,7 @@ def _of_yaml(section: Section) -> Iterator[Found]:
 
 
 def _may_matter(text: str) -> bool:
-    """Whether the document may have something that matters: told without decoding it."""
+    """Return whether a YAML document may be relevant, without decoding it."""
     if "serverVersion:" in text:
         return True
     kinds = set(_YAML_KIND.findall(text))
@@ -200,8 +206,7 @@ def _may_matter(text: str) -> bool:
 
 
 def _documents(section: Section) -> Iterator[tuple[int, str, bool]]:
-    """(line, text, whether it is one of a list) of each object: of a list's items each by itself, without its
-    indentation."""
+    """Yield (line number, text, is list item) for each object. List items are yielded separately and dedented."""
     lines = section.text.split("\n")
     position = 0
     while position < len(lines):
@@ -233,7 +238,7 @@ def _split(text: str, line: int) -> Iterator[tuple[int, str, bool]]:
         yield line, prefix.sub("", f"{indent}  {text[start + len(indent) + 2 : end]}"), True
 
 
-# -- as the rows that tables give, so that both are combined in the same way -------------------------------------------
+# Conversion to the same row types as tables, so that both are merged in the same way.
 
 
 def _rejects_malformed(read: Callable[[Found], T]) -> Callable[[Found], T]:
@@ -258,7 +263,7 @@ def _rejects_malformed(read: Callable[[Found], T]) -> Callable[[Found], T]:
 
 @_rejects_malformed
 def as_pod(found: Found) -> PodRow | None:
-    """The pod, with times in seconds since 1970; None if it has nothing to do with ovn-central."""
+    """Convert a Pod to a row with Unix timestamps. Return None if it is unrelated to ovn-central."""
     item = found.item
     name, spec = str(item["metadata"]["name"]), item["spec"]
     variables = (e.get("name") for c in spec["containers"] for e in c.get("env") or [])
@@ -273,7 +278,7 @@ def as_pod(found: Found) -> PodRow | None:
 
 @_rejects_malformed
 def as_node(found: Found) -> NodeRow:
-    """The node, with all its internal addresses."""
+    """Convert a Node to a row that includes all of its internal addresses."""
     item = found.item
     one = kube_objects.node(item, ())
     internal = [a["address"] for a in item["status"].get("addresses") or [] if a["type"] == "InternalIP"]
@@ -291,7 +296,7 @@ def as_node(found: Found) -> NodeRow:
 
 @_rejects_malformed
 def as_workload(found: Found) -> Workload | None:
-    """The workload, if it is ovn-central, connects to it or watches it."""
+    """Convert an object to a workload. Return None unless it is ovn-central, one of its clients or its monitor."""
     item = found.item
     template = item["spec"]["template"]["spec"]
     name = str(item["metadata"]["name"])
@@ -309,7 +314,10 @@ def as_workload(found: Found) -> Workload | None:
 
 
 def _check_names(source: Source, names: Mapping[str, Any], address: str | None) -> None:
-    """Raises BadInput for names that must not get into a command. A pod that is not scheduled has "" as its node."""
+    """Raise :class:`BadInput` for a name or address that is unsafe to use in a command.
+
+    An empty name is allowed, because an unscheduled pod has no node.
+    """
     for kind, name in names.items():
         if name != "" and not (isinstance(name, str) and is_object_name(name)):
             raise source.refused(f"{name!r} is no {kind} name", todo=_SAVE)

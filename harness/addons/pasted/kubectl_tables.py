@@ -1,7 +1,7 @@
-"""Reads the tables of ``kubectl get``: ovn-central's pods, the nodes, and the workloads of Kube-OVN.
+"""Parse ``kubectl get`` tables of ovn-central pods, nodes and Kube-OVN workloads.
 
-A row is recognised by its shape, with or without a header, a namespace column, and what people put in front of it. If a
-terminal has wrapped it, the following lines are joined to it, provided that only one way gives a whole row.
+Rows are recognized by their format. The header, the namespace column and line prefixes are optional. A row that a
+terminal wrapped is rejoined if there is only one valid way to do so.
 """
 
 from __future__ import annotations
@@ -18,13 +18,13 @@ from harness.cluster.object_names import is_label, is_namespace, is_object_name
 
 NODES = "kubectl get node -o wide --show-labels"
 FURTHEST = 40
-"""Most rows of a terminal that one line may fill: a node with many labels on a narrow terminal."""
+"""The maximum number of terminal rows for one wrapped line, such as a node with many labels."""
 NARROWEST = 60
-"""Fewest columns of a terminal whose wrapped table of nodes can still be joined."""
+"""The minimum terminal width at which a wrapped node table can be rejoined."""
 
 
 def pods_command(namespace: str) -> str:
-    """The command that lists ovn-central's pods."""
+    """Return the command that lists the ovn-central pods."""
     return f"kubectl -n {namespace} get pod -o wide | grep central"
 
 
@@ -33,9 +33,14 @@ def pods_command(namespace: str) -> str:
 
 @dataclass(frozen=True, slots=True)
 class PodRow:
-    """One pod of ovn-central. ``namespace`` is "" without such a column; ``age`` is in seconds, None if unknown;
-    ``whole`` is False for a table without the columns IP and NODE. ``since_1970``: the pod's times count from 1970, not
-    from the listing."""
+    """One pod from a listing.
+
+    Attributes:
+        namespace: The namespace, or "" if the table has no such column.
+        age: The age in seconds, or None if unknown.
+        whole: Whether the row has the IP and NODE columns.
+        since_1970: Whether the pod's times are Unix timestamps instead of offsets from the time of the listing.
+    """
 
     source: Source
     namespace: str
@@ -61,19 +66,18 @@ _GONE = (
     *("Failed", "Evicted", "UnexpectedAdmissionError", "NodeAffinity", "OutOfcpu", "OutOfmemory", "OutOfpods"),
     *("Shutdown", "NodeShutdown", "Terminated", "ContainerStatusUnknown", "Preempting", "NodeLost"),
 )
-"""STATUS of pods that have ended for good. ``Error`` and ``Completed`` are not listed, because such a pod may restart:
-:func:`settled` decides."""
+"""STATUS values of permanently terminated pods.
+
+``Error`` and ``Completed`` are excluded because such a pod may restart. :func:`settled` handles them.
+"""
 
 
 def pod_rows(section: Section) -> Iterator[PodRow]:
-    """ovn-central's pods in ``section``.
-
-    Raises :class:`harness.errors.BadInput` for a row that can't be read.
-    """
+    """Yield the ovn-central pods in ``section``. Raise :class:`harness.errors.BadInput` for an invalid row."""
     if "ovn-central-" not in section.text:
         return
     lines = section.text.split("\n")
-    # With columns after NODE in the header, a row that ends with its node is cut off.
+    # If the header has columns after NODE, a row that ends at NODE is truncated.
     wide = any("NOMINATED NODE" in line and "RESTARTS" in line for line in lines)
     names, named = set(), []
     for position, line in enumerate(lines):
@@ -83,7 +87,7 @@ def pod_rows(section: Section) -> Iterator[PodRow]:
         text = line[mention.start() :].rstrip(" `")
         listed = _READY.match(line, mention.end()) is not None
         if not listed and _CUT_OFF.fullmatch(line, mention.end()) is None:
-            continue  # it is spoken of, and not listed
+            continue  # The line only mentions the pod.
         found = _whole_pod(text, lines[position + 1 : position + 1 + FURTHEST], source)
         below = lines[position + 1] if position + 1 < len(lines) else ""
         if found is None and not listed and _READY_BELOW.match(below) is None:
@@ -92,9 +96,10 @@ def pod_rows(section: Section) -> Iterator[PodRow]:
         if found is None or (wide and found["nominated"] is None):
             raise source.refused(_SHORT.format(line.strip()), todo=_ALL_PODS)
         names.add(found["name"])
-        before = "".join(line[: mention.start()].split()[-1:])  # the namespace, or something else
+        before = "".join(line[: mention.start()].split()[-1:])  # This word may be the namespace.
         yield _pod_row(found, source, before if is_namespace(before) and not before.isdigit() else "")
-    for pod, source in named if names else ():  # `-o name` prints names alone
+    # Bare names are valid only if there are no full rows, as with `-o name`.
+    for pod, source in named if names else ():
         if pod not in names:
             raise source.refused(_SHORT.format(pod), todo=_ALL_PODS)
 
@@ -104,7 +109,7 @@ _ALL_PODS = f"paste what this prints, all of it: {pods_command('kube-system')}"
 
 
 def _whole_pod(text: str, below: list[str], source: Source) -> re.Match[str] | None:
-    """The row, joined with lines ``below`` if it is cut off; None if it is none."""
+    """Match a pod row, joining it with the lines ``below`` if it was wrapped. Return None if it is not a row."""
     alone = _POD.fullmatch(text)
     if alone is not None and alone["nominated"] is not None:
         return alone
@@ -125,7 +130,7 @@ def _whole_pod(text: str, below: list[str], source: Source) -> re.Match[str] | N
 
 
 def _fits(found: re.Match[str]) -> bool:
-    """Whether the columns after AGE have valid values, so that a wrapped row was joined correctly."""
+    """Return whether the columns after AGE are valid, which shows that a wrapped row was joined correctly."""
     if found["nominated"] is None or not (found["ip"] == "<none>" or is_ip(found["ip"])):
         return False
     nodes = (found["node"], found["nominated"])
@@ -150,7 +155,8 @@ def _pod_row(found: re.Match[str], source: Source, namespace: str) -> PodRow:
         app=CENTRAL,
         node=node,
         address=address,
-        phase="Pending" if status in _PENDING or status.startswith("Init:") else phase,  # STATUS may be a container's
+        # STATUS may show a container's state instead of the pod's phase.
+        phase="Pending" if status in _PENDING or status.startswith("Init:") else phase,
         ready=ready,
         ready_since=-since if ready and since is not None else None,
         restarts=restarts,
@@ -164,7 +170,7 @@ def _pod_row(found: re.Match[str], source: Source, namespace: str) -> PodRow:
 
 
 def seconds(age: str) -> float | None:
-    """``3d2h`` in seconds; None for ``<unknown>`` and the like."""
+    """Convert an age such as ``3d2h`` to seconds. Return None for values such as ``<unknown>``."""
     if re.fullmatch(r"(?:[0-9]{1,9}[ydhms])+", age, re.ASCII) is None:
         return None
     return float(sum(int(count) * _UNITS[unit] for count, unit in re.findall(r"([0-9]+)([ydhms])", age)))
@@ -175,8 +181,11 @@ def seconds(age: str) -> float | None:
 
 @dataclass(frozen=True, slots=True)
 class NodeRow:
-    """One node. ``address`` is "" without such a column; ``age`` is in seconds; ``addresses`` are all that its object
-    has."""
+    """One node from a listing.
+
+    ``node.address`` is "" if the table has no address column. ``age`` is in seconds. ``addresses`` lists all internal
+    addresses if the row comes from a Node object.
+    """
 
     source: Source
     node: Node
@@ -205,10 +214,7 @@ _RELEASE = re.compile(r"\sv[0-9]+\.[0-9]+\.[0-9]+\S*(?:\s|$)")
 
 
 def node_rows(section: Section) -> Iterator[NodeRow]:
-    """The nodes in ``section``.
-
-    Raises :class:`harness.errors.BadInput` for a row that can't be read.
-    """
+    """Yield the nodes in ``section``. Raise :class:`harness.errors.BadInput` for an invalid row."""
     if "Ready" not in section.text and "ROLES" not in section.text:
         return
     lines = section.text.split("\n")
@@ -238,7 +244,7 @@ def node_rows(section: Section) -> Iterator[NodeRow]:
 
 @dataclass(frozen=True, slots=True)
 class _Width:
-    """Width of the terminal that may have wrapped a table of nodes, and the columns that the header promises."""
+    """The width of the terminal that may have wrapped a node table, and the header that lists its expected columns."""
 
     columns: int
     is_wrapped: bool
@@ -264,9 +270,9 @@ _ALL_NODES = f"make the terminal wide enough, and paste what this prints, all of
 
 
 def _whole_node(row: str, missing: int, rows: list[str], width: _Width) -> tuple[list[str], int]:
-    """(possible forms of the row before a terminal wrapped it, how many of the ``rows`` below belong to it).
+    """Return the candidates for the unwrapped row, and the number of continuation ``rows`` that belong to it.
 
-    A terminal only wraps at its full width; ``missing`` is the number of blanks that the line's end may have lost.
+    A terminal wraps only at its full width. ``missing`` is the number of trailing spaces that may have been lost.
     """
     made, best = [row], ([row], 0)
     for taken, text in enumerate(rows, 1):
@@ -282,8 +288,7 @@ def _whole_node(row: str, missing: int, rows: list[str], width: _Width) -> tuple
 
 
 def _node_row(rows: list[str], source: Source, *, may_be_trimmed: bool) -> NodeRow:
-    """The node of ``rows``, the possible forms of one row. Raises BadInput if none is valid, or if several are and
-    differ."""
+    """Parse a node from the candidates for one row. Raise :class:`BadInput` if none is valid or valid ones differ."""
     found = [row for row in map(_NODE.fullmatch, rows) if row is not None]
     if not found and may_be_trimmed and (trimmed := _TRIMMED_NODE.fullmatch(rows[0])) is not None:
         found = [trimmed]
@@ -320,7 +325,7 @@ _DESCRIBED = re.compile(r"^Name: +(?P<name>\S+)\n(?P<rest>(?:(?!Name: ).*\n?)*)"
 
 
 def described_nodes(section: Section) -> Iterator[NodeRow]:
-    """The nodes that ``kubectl describe node`` has printed."""
+    """Yield the nodes in the output of ``kubectl describe node``."""
     for found in _DESCRIBED.finditer(section.text) if "\nConditions:" in section.text else ():
         told = dict(re.findall(r"^ *(Ready|InternalIP:|Unschedulable:|Kubelet Version:) +(\S+)", found["rest"], re.M))
         if "Ready" in told and is_object_name(found["name"]) and "InternalIP:" in told and is_ip(told["InternalIP:"]):
@@ -337,7 +342,7 @@ def described_nodes(section: Section) -> Iterator[NodeRow]:
 
 @dataclass(frozen=True, slots=True)
 class WorkloadRow:
-    """A row of ``kubectl get deployment`` or ``daemonset``: how many pods are wanted and exist."""
+    """The desired and actual pod counts from a row of ``kubectl get deployment`` or ``daemonset``."""
 
     source: Source
     kind: str
@@ -359,7 +364,7 @@ _DAEMONSET = re.compile(
 
 
 def workload_rows(section: Section) -> Iterator[WorkloadRow]:
-    """The Deployments and the DaemonSet of Kube-OVN in ``section``."""
+    """Yield the rows for Kube-OVN's Deployments and DaemonSet in ``section``."""
     for kind, pattern, words in (
         ("Deployment", _DEPLOYMENT, ("ovn-central ", "kube-ovn-controller ")),
         ("DaemonSet", _DAEMONSET, ("ovs-ovn ",)),
@@ -373,8 +378,10 @@ def workload_rows(section: Section) -> Iterator[WorkloadRow]:
 
 
 def settled(rows: list[PodRow]) -> list[PodRow]:
-    """``rows`` with a final phase for pods with ``Error`` or ``Completed`` that have a live one beside them; alone,
-    such a pod may start again."""
+    """Give ``Error`` and ``Completed`` pods a terminal phase if a live pod runs on the same node.
+
+    Without such a replacement, the pod may still restart.
+    """
     live = {row.pod.node for row in rows if row.pod.node and row.pod.active and not row.pod.reason}
     return [
         replace(row, pod=replace(row.pod, phase="Succeeded" if row.pod.reason == "Completed" else "Failed"))

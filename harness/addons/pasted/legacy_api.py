@@ -1,4 +1,4 @@
-"""A cluster from a pod listing and statuses, each given by itself, and the nodes of a node listing."""
+"""Parse pod listings, statuses and node listings that are passed as separate arguments."""
 
 from __future__ import annotations
 
@@ -19,10 +19,11 @@ def view_from_text(
     node_ips: Sequence[str] | None = None,
     nodes: str | None = None,
 ) -> KnownCluster:
-    """The cluster of ``kubectl get pod -o wide`` lines and of one or more ``cluster/status`` texts.
+    """Build a cluster view from ``kubectl get pod -o wide`` output and one or more ``cluster/status`` outputs.
 
-    ``node_ips`` is NODE_IPS in its order, if it is known; ``nodes`` what ``kubectl get node -o wide --show-labels``
-    printed. Raises :class:`harness.errors.BadInput` naming the text ("the pod listing", "status text 1") and its line.
+    ``node_ips`` is the ordered NODE_IPS list, if known. ``nodes`` is the output of ``kubectl get node -o wide
+    --show-labels``. Invalid input raises :class:`harness.errors.BadInput` with the input's name ("the pod listing",
+    "status text 1") and the line.
     """
     texts = [Text("the pod listing", pods)]
     texts += [Text(f"status text {position}", text) for position, text in enumerate(statuses, 1)]
@@ -31,10 +32,9 @@ def view_from_text(
 
 
 def listed_nodes(text: str) -> tuple[NodeRow, ...]:
-    """The nodes that ``kubectl get node -o wide`` printed, in its order; headers, prompts and other lines are passed
-    over.
+    """Return the nodes in ``kubectl get node -o wide`` output in order, ignoring headers, prompts and other lines.
 
-    Raises :class:`BadInput` for a node's line that can't be read or has no address, and where there is none.
+    Raise :class:`BadInput` if there are no nodes, or if a row is invalid or has no address.
     """
     todo = f"paste what this prints: {NODES}"
     rows = rows_of(chosen(gather([Text("the node listing", text)]).nodes, "node listing", todo))

@@ -1,4 +1,4 @@
-"""Reads facts that are in single lines: NODE_IPS, replicas, releases, and files in a directory."""
+"""Extract single-line facts: NODE_IPS, replica counts, versions and directory listings."""
 
 from __future__ import annotations
 
@@ -21,11 +21,10 @@ _ITS_VALUE = re.compile(rf"[\s>|-]*\"?value\"?:\s*{_VALUE}")
 
 
 def node_ips(section: Section, told: Asked) -> Iterator[tuple[Source, tuple[str, ...]]]:
-    """NODE_IPS of the Deployment, from any line that has it: an object, ``kubectl describe``, a variable, a jsonpath;
-    () where it is empty.
+    """Yield the Deployment's NODE_IPS from an object, ``kubectl describe``, a variable or JSONPath output.
 
-    A pod's own value is not used, because it may be older, nor a typed one, because it may not have taken effect.
-    Raises BadInput for a list of anything but addresses.
+    An empty value yields (). A pod's value is ignored because it may be outdated. A value in a command is ignored
+    because it may not have taken effect. Raise :class:`BadInput` unless the value lists distinct IP addresses.
     """
     if "NODE_IPS" not in section.text + section.command or {"pod", "pods", "po"}.intersection(told.words):
         return
@@ -54,7 +53,7 @@ _LEFT_OUT = re.compile(r"host ip \S+ not in env NODE_IPS (?P<value>[0-9a-fA-F.:,
 
 
 def pods_node_ips(section: Section) -> Iterator[tuple[Source, tuple[str, ...]]]:
-    """NODE_IPS of a pod that does not start, because its own address is missing there (dist/images/start-db.sh)."""
+    """Yield the NODE_IPS that a pod logs when it fails because its address is not listed (dist/images/start-db.sh)."""
     for number, line in section.lines() if "not in env NODE_IPS" in section.text else ():
         if (found := _LEFT_OUT.search(line)) is not None and all(map(is_ip, split_list(found["value"]))):
             yield section.source(number), split_list(found["value"])
@@ -64,7 +63,7 @@ _SSL = re.compile(r"\bENABLE_SSL\b[\"']?(?: is set to|\s*[:=]|,?\s+\"?value\"?:)
 
 
 def enable_ssl(section: Section) -> list[str]:
-    """ENABLE_SSL as a variable, or as pods print it when they start (dist/images/start-db.sh)."""
+    """Return the ENABLE_SSL values from variables and from pod startup logs (dist/images/start-db.sh)."""
     return _SSL.findall(section.text) if "ENABLE_SSL" in section.text else []
 
 
@@ -73,7 +72,7 @@ _DESIRED = re.compile(r"^Name: +ovn-central\n(?:(?!Name:).*\n)*?Replicas: +(\d{1
 
 
 def replicas(section: Section) -> Iterator[tuple[Source, int]]:
-    """Of ovn-central, by ``kubectl scale`` that has worked, or by ``kubectl describe``."""
+    """Yield ovn-central's desired replica count from a successful ``kubectl scale`` or from ``kubectl describe``."""
     scaled = _SCALED.match(section.command) if "ovn-central scaled" in section.text else None
     if found := scaled or (" desired |" in section.text and _DESIRED.search(section.text)):
         yield section.source(), int(found[1])
@@ -91,7 +90,7 @@ _IMAGE = re.compile(r"/kube-ovn(?:-[a-z]+)?:(v[0-9]+\.[0-9]+\.[0-9]+)")
 
 @dataclass(slots=True)
 class Releases:
-    """Releases in the texts. ``kube_ovn`` may have several, during an upgrade."""
+    """The versions found in the input. ``kube_ovn`` may have several different versions during an upgrade."""
 
     kubernetes: tuple[int, int] | None = None
     ovs: str = ""
@@ -109,14 +108,14 @@ class Releases:
                     self.kube_ovn.append(found[1])
 
     def take_image(self, pod: Mapping[str, Any]) -> None:
-        """Take the release from a pod's object, if it belongs to ovn-central."""
+        """Record the Kube-OVN version from the image of a pod's ovn-central container, if it has one."""
         for container in pod["spec"]["containers"]:
             image = _IMAGE.search(str(container.get("image", "")))
             if container.get("name") == CENTRAL and image is not None:
                 self.kube_ovn.append(image[1])
 
     def take(self, version: Mapping[str, Any]) -> None:
-        """``kubectl version -o json``."""
+        """Record the Kubernetes version from the output of ``kubectl version -o json``."""
         found = re.match(r"v([0-9]{1,2})\.([0-9]{1,3})\.", str((version.get("serverVersion") or {}).get("gitVersion")))
         if found is not None:
             self.kubernetes = int(found[1]), int(found[2])
@@ -140,7 +139,7 @@ class Files:
 
 
 def files(section: Section, told: Asked) -> Files | None:
-    """The files that ``ls`` listed in a directory of databases; None for any other command."""
+    """Parse the output of ``ls`` for a database directory. Return None for any other command."""
     words = (*(() if told.pod or told.program == "ssh" else (told.program,)), *told.words)
     if not words or words[0] not in ("ls", "ll"):
         return None
@@ -149,7 +148,7 @@ def files(section: Section, told: Asked) -> Files | None:
         return None
     lines = [line.strip() for _, line in section.lines() if line.strip()]
     if not any(_ABSENT.match(line) for line in lines) and any(line.startswith("ls: ") for line in lines):
-        return None  # it could not be looked at
+        return None  # The directory could not be read.
     found = []
     for line in lines:
         long = _LONG.fullmatch(line)

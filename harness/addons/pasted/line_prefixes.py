@@ -1,4 +1,4 @@
-"""What people and programs put in front of a line: quotes, bullets, numbers, times, the bars of a table."""
+"""Strip line prefixes that users and tools add: quote markers, bullets, numbers, timestamps and table borders."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ _DECORATION = re.compile(
     rf"\s*(?:>\s?|{_BULLET}\s+|[0-9]{{1,6}}(?:[.):|]\s*|\s+)|{_TIME}\s+|{_CLOCK}\s+|\[pod/\S+\]\s+|`+)"
 )
 _QUOTE = re.compile(r"^(?<!<none\n)(?<!<unknown\n)(?<!<invalid\n)(?:> ?)+", re.M)
-"""Not the end of ``<none>`` where a terminal has wrapped a table."""
+"""Quote markers, excluding the ``>`` of a value such as ``<none>`` that a terminal wrapped onto a new line."""
 _FENCE = re.compile(r"(?:^[ \t]*|(?<=[^`\s]))`{3,}[ \t]*$", re.M)
 _CELLS = re.compile(r"^[ \t]*\|.*\|[ \t]*$", re.M)
 _RULE = re.compile(r"[\s|:-]+")
@@ -30,16 +30,15 @@ _OF_ALL = tuple(
         r"\[pod/\S+\] ",
     )
 )
-"""What stands in front of each line of a text, or of none."""
+"""Prefixes that are stripped only if most lines of an input have them."""
 SAMPLE = 60
-"""Lines that are looked at to tell whether all lines have the same decoration."""
+"""The number of lines sampled to detect a common prefix."""
 MOST = 4
-"""Decorations that a line may have one behind another, as ``> - `` has two."""
+"""The maximum number of consecutive prefixes on a line. For example, ``> - `` has two."""
 
 
 def bare(text: str) -> str:
-    """``text`` without quotation marks, without the bars of a table, without the fences of Markdown,
-    and without what stands before every line."""
+    """Return ``text`` without quote markers, table borders, Markdown fences and common line prefixes."""
     if text.startswith(">") or "\n>" in text:
         text = _QUOTE.sub("", text)
     if "```" in text:
@@ -54,15 +53,15 @@ def bare(text: str) -> str:
         common = next(
             (one for one in _OF_ALL if sum(one.match(line) is not None for line in sample) > 0.8 * len(sample)), None
         )
-        if common is None or (len(sample) < 3 and common not in _OF_ALL[:2]):  # nobody types a time
+        # A timestamp is always a prefix, even in a short input, because users do not type them.
+        if common is None or (len(sample) < 3 and common not in _OF_ALL[:2]):
             break
         text = common.sub("", text)
     return text
 
 
 def undecorated(line: str, is_known: Callable[[str], bool]) -> str:
-    """``line`` without as many decorations as it takes until ``is_known`` accepts it; the whole line, stripped, if it
-    never does."""
+    """Strip prefixes from ``line`` until ``is_known`` accepts it. If it never does, strip only whitespace."""
     whole = rest = line.strip()
     for _ in range(MOST + 1):
         if is_known(rest):
@@ -75,13 +74,13 @@ def undecorated(line: str, is_known: Callable[[str], bool]) -> str:
 
 
 def time_before(line: str) -> float | None:
-    """The time that ``line`` begins with (``kubectl logs --timestamps``, ``ts``), in seconds since 1970."""
+    """Return the leading timestamp of ``line`` (``kubectl logs --timestamps``, ``ts``) as Unix time, or None."""
     found = re.match(rf"\s*(?:>\s?)?{_TIME}\s", line)
     return moment(f"{found['date']}T{found['clock']}{found['zone'] or 'Z'}") if found is not None else None
 
 
 def moment(text: str) -> float | None:
-    """Seconds since 1970 of an RFC 3339 time, or of what ``date`` prints in its usual forms; None for anything else."""
+    """Convert an RFC 3339 time or common ``date`` output to Unix time. Return None for other text."""
     text = text.strip()
     if re.fullmatch(r"[0-9]{9,11}", text):
         return float(text)
@@ -90,7 +89,7 @@ def moment(text: str) -> float | None:
         return (found if found.tzinfo else found.replace(tzinfo=UTC)).timestamp()
     except ValueError:
         pass
-    # Only UTC: the short names of other zones mean several each.
+    # Accept only UTC, because other time zone abbreviations are ambiguous.
     words = re.sub(r"\b(?:AM|PM)\b", "", text).split()
     if "UTC" not in words and "GMT" not in words:
         return None

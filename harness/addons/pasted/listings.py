@@ -1,4 +1,4 @@
-"""Chooses between several listings of the same things: if they differ, the newest is used."""
+"""Choose among several listings of the same objects. If they differ, the newest takes precedence."""
 
 from __future__ import annotations
 
@@ -16,9 +16,9 @@ Row = TypeVar("Row", bound=PodRow | NodeRow)
 
 @dataclass(frozen=True)
 class Listing(Generic[Row]):
-    """The output of one command that listed ovn-central's pods, or nodes.
+    """The output of one command that lists ovn-central pods or nodes.
 
-    ``is_all``: it was not limited to some objects; ``is_wide``: it has every column.
+    ``is_all`` is true if the command was not limited to specific objects. ``is_wide`` is true if no column is missing.
     """
 
     source: Source
@@ -32,7 +32,7 @@ def name_of(row: PodRow | NodeRow) -> str:
 
 
 def tables_of(rows: Iterable[Row]) -> tuple[tuple[Row, ...], ...]:
-    """Divides rows into tables: a name that comes again begins a new one."""
+    """Split rows into tables. A repeated name starts a new table."""
     found: list[dict[str, Row]] = []
     for row in rows:
         if not found or name_of(row) in found[-1]:
@@ -42,10 +42,10 @@ def tables_of(rows: Iterable[Row]) -> tuple[tuple[Row, ...], ...]:
 
 
 def chosen(listings: Sequence[Listing[Row]], what: str, todo: str) -> tuple[Listing[Row], ...]:
-    """The listings to use: one that lists everything, and partial ones that are newer; or else all partial ones. Where
-    nothing tells the order, a partial one counts if something in it is not Ready.
+    """Return the newest complete listing and any newer partial ones, or all listings if none is complete.
 
-    Raises :class:`BadInput` if two contradict each other and it is unknown which is newer.
+    If the order is unknown, a partial listing is included if it has an object that is not Ready. Raise
+    :class:`BadInput` if two complete listings conflict and their order is unknown.
     """
     whole = [listing for listing in listings if listing.is_all]
     if not whole:
@@ -70,7 +70,7 @@ def _is_ready(row: PodRow | NodeRow) -> bool:
 
 
 def _difference(one: Listing[Row], other: Listing[Row]) -> str:
-    """A difference between the listings; "" for none."""
+    """Describe the first difference between two listings, or return "" if they agree."""
     first, second = ({name_of(row): row for row in listing.rows if _counts(row)} for listing in (one, other))
     for name in (*first, *second):
         if name not in first or name not in second:
@@ -81,12 +81,12 @@ def _difference(one: Listing[Row], other: Listing[Row]) -> str:
 
 
 def _counts(row: PodRow | NodeRow) -> bool:
-    """Whether a row may be compared: others' pods are missing where ``grep central`` was typed."""
+    """Return whether a row is comparable. Other apps' pods are not, because ``grep central`` filters them out."""
     return not isinstance(row, PodRow) or (row.pod.app == CENTRAL and (row.pod.active or row.pod.terminating))
 
 
 def _state(row: PodRow | NodeRow, other: PodRow | NodeRow) -> tuple[object, ...]:
-    """What both rows show and what does not change by itself, for a comparison."""
+    """Return the values of ``row`` to compare: those that both rows show and that do not change with time alone."""
     if isinstance(row, PodRow):
         pod = row.pod
         where = (pod.node, pod.address) if row.whole and isinstance(other, PodRow) and other.whole else ()
@@ -98,19 +98,19 @@ def _state(row: PodRow | NodeRow, other: PodRow | NodeRow) -> tuple[object, ...]
 
 
 def _newer(one: Listing[Row], other: Listing[Row]) -> Listing[Row] | None:
-    """The later listing: by the ages of objects in both, by a clock, or by their order in one text. None if unknown."""
+    """Return the newer listing, based on object ages, timestamps or position in one input. Return None if unknown."""
     ages: Mapping[str, float] = {name_of(row): row.age for row in one.rows if row.age is not None}
     older = [row.age - ages[name_of(row)] for row in other.rows if row.age is not None and name_of(row) in ages]
     if any(older) and (all(by >= 0 for by in older) or all(by <= 0 for by in older)):
         return other if max(older) > 0 else one
     order = one.source.moment.order(other.source.moment)
     if not order and one.source.name == other.source.name and len(one.rows) == len(other.rows):
-        order = 1  # a line of its own may be anything
+        order = 1  # Require equal lengths, because a stray row may not be a new listing.
     return (other if order > 0 else one) if order else None
 
 
 def rows_of(listings: Iterable[Listing[Row]]) -> tuple[Row, ...]:
-    """Every row once: the last one of each name, with the columns that only earlier ones have."""
+    """Return the last row for each name, with its missing columns filled in from earlier rows."""
     rows: dict[str, Row] = {}
     for row in (row for listing in listings for row in listing.rows):
         name = name_of(row)
@@ -119,7 +119,7 @@ def rows_of(listings: Iterable[Listing[Row]]) -> tuple[Row, ...]:
 
 
 def completed(row: Row, other: Row) -> Row:
-    """``row`` with the columns that only the ``other`` one of the same object has."""
+    """Return ``row`` with its missing columns filled in from ``other``, a row for the same object."""
     if isinstance(row, PodRow) and isinstance(other, PodRow):
         where = replace(row.pod, node=other.pod.node, address=other.pod.address)
         return replace(row, pod=where, whole=other.whole) if not row.whole else row

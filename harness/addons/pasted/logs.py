@@ -1,4 +1,4 @@
-"""What lines in the logs of ovsdb-server and ovn-central mean. A log tells of the past, so no plan is made from it."""
+"""Interpret log lines of ovsdb-server and ovn-central. Logs describe the past, so plans are not based on them."""
 
 from __future__ import annotations
 
@@ -11,8 +11,11 @@ from harness.addons.pasted.transcript import Section, Source
 
 @dataclass(frozen=True, slots=True)
 class LogLine:
-    """``text`` is the line, or what tells of it; ``meaning`` is what it says. ``ovnswap explain`` tells of ``id``.
-    ``pod``: whose log it is, "" if the command does not say."""
+    """A recognized log line.
+
+    ``text`` is the line or an excerpt, and ``meaning`` explains it. ``id`` is the finding ID for ``ovnswap explain``.
+    ``pod`` is the pod that logged it, or "" if the command does not name one.
+    """
 
     source: Source
     text: str
@@ -79,7 +82,7 @@ _MEANINGS = (
         "LEADER",
     ),
 )
-"""Words in a line, their meaning, and the id of the finding; the most telling first."""
+"""Log phrases with their meaning and finding ID, with the most informative first."""
 _LOGGED = re.compile(
     r"\|(?:EMER|ERR|WARN|INFO|DBG)\||\bovsdb-\w+: |\.go:[0-9]+\]|^detected |ERROR! host ip |: Parsing raft |"
     r"^(?:ovn db file|conflicting live|failed to get live) "
@@ -87,20 +90,20 @@ _LOGGED = re.compile(
 
 _WORDS = (re.escape(each) for words, _, _ in _MEANINGS for each in words)
 _STARTS = r"^ *\* (?:ovn\S+ is not running|Starting ov|Waiting for OVN_)"
-"""What ovn-ctl prints in each start of a pod."""
+"""Lines that ovn-ctl prints on every pod start."""
 _TOLD = re.compile(rf"{_STARTS}|\|(?:INFO|DBG)\|(?!.*(?:leaving|removing) )|^I\d{{4}} .*\.go:\d+\]|{'|'.join(_WORDS)}")
 
 LONGEST = 200
-"""Most characters of a line that are shown; of a longer line, the part that tells the cause."""
+"""The maximum number of characters to show. A longer line is trimmed to the part that states the cause."""
 
 
 def is_told(line: str) -> bool:
-    """Whether a line is of a log, and has a meaning here, or tells of no error."""
+    """Return whether ``line`` is a log line that is either recognized or purely informational."""
     return _TOLD.search(line) is not None
 
 
 def log_lines(section: Section, pod: str) -> Iterator[LogLine]:
-    """The first line of each meaning, the one that says most before the others."""
+    """Yield one matching log line for each meaning, with the most informative first."""
     text = section.text
     for words, meaning, name in _MEANINGS:
         for at in (text.find(each) for each in words):

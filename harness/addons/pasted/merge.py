@@ -1,4 +1,4 @@
-"""One cluster from everything that was gathered, and in words what no text tells."""
+"""Merge the gathered facts into one cluster view, and describe the assumptions made for missing input."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ from harness.util.tagged_text import tag
 
 @dataclass(frozen=True, slots=True)
 class Unread:
-    """Lines that seem to matter and could not be read, with the cause."""
+    """Input that appears relevant but was not used, with the reason."""
 
     name: str
     line: int
@@ -45,8 +45,11 @@ class Unread:
 
 @dataclass(frozen=True, slots=True)
 class KnownCluster:
-    """What the texts tell. ``view.unknown`` names the facts that none of them has; ``assumptions`` are in words;
-    ``files`` maps nodes to what lies in their database directories, where the texts say it."""
+    """The cluster as described by the input.
+
+    ``view.unknown`` lists the facts that no input provides, and ``assumptions`` describes what was assumed. ``files``
+    maps nodes to the contents of their database directories, if the input lists them.
+    """
 
     view: ClusterView
     assumptions: tuple[str, ...] = ()
@@ -57,10 +60,10 @@ class KnownCluster:
 def combined(
     found: Gathered, namespace: str | None, given: Sequence[str] | None, *, partly: bool = False
 ) -> KnownCluster:
-    """The cluster. ``namespace`` and ``given``, which is NODE_IPS, overrule the texts.
+    """Merge ``found`` into one cluster. ``namespace`` and ``given`` (NODE_IPS) override the input.
 
-    Raises :class:`BadInput` where texts contradict each other, or tell too little: for a plan, or, if ``partly``, for
-    anything.
+    Raise :class:`BadInput` if the inputs conflict or are insufficient for a plan. If ``partly`` is set, the input only
+    has to be sufficient for a status report.
     """
     where = _namespace(found, namespace)
     check_scale(found, where)
@@ -75,7 +78,8 @@ def combined(
     place = Place({row.pod.name: row.pod.node or "" for row in listed}, by_name)
     reports = _reports(found, place, listed, everyone, None if partly else len(hosts), where)
     order = addresses
-    if not order and () not in [one for _, one in found.node_ips[-1:]]:  # which says that it is empty
+    # An empty tuple means that NODE_IPS is known to be empty.
+    if not order and () not in [one for _, one in found.node_ips[-1:]]:
         order = _usual_order(reports, listed, hosts)
     names = {host.name for host in hosts}
     told = installation(found, everyone, [node for node in everyone if node.name in names], where)
@@ -83,8 +87,8 @@ def combined(
     pods = tuple(row.pod if row.pod.env or row.pod.app != CENTRAL else replace(row.pod, env=usual) for row in listed)
     objects, clients_seen = workloads(found, told, pods, (len(hosts), len(everyone)), usual["NODE_IPS"], where)
     without = [row for row in rows if not row.node.address and row.node.name not in names]
-    # The release of the oldest kubelet. The API server may be newer (Kubernetes' version skew policy), so an old
-    # kubelet does not tell how pods are chosen.
+    # Use the oldest kubelet's version. The API server may be newer (Kubernetes version skew policy), so an old kubelet
+    # does not show how pods are chosen for deletion.
     release = min((row.kubernetes for row in rows), default=Versions().kubernetes)
     known = {
         Fact.NODE_IPS: bool(addresses),
@@ -98,7 +102,7 @@ def combined(
     }
     known[Fact.LABELLED] = all(row.labels_known for row in rows) and all(map(known.get, (Fact.LABEL, Fact.NODES)))
     between = worth(found, everyone, pods, members.overruled(found.answers, reports, place))
-    # Where the label is not known, or not the labels of a node, the nodes that run ovn-central have it.
+    # If the selector label or a node's labels are unknown, assume that the nodes that run ovn-central have the label.
     labelled = names | {node.name for node in ended if node.address in order}
     labelled -= {row.node.name for row in rows if row.labels_known and Fact.LABEL in told.known}
     label = dict([told.label])
@@ -143,8 +147,7 @@ def _namespace(found: Gathered, given: str | None) -> str:
 
 
 def _pods(found: Gathered, namespace: str, partly: bool) -> tuple[PodRow, ...]:
-    """The pods of the one listing that holds, ovn-central's first. If ``partly``, there may be none whose node is
-    known."""
+    """Return the pods from the authoritative listings. If ``partly`` is set, the result may be empty."""
     todo = f"paste what this prints: {pods_command(namespace)}"
     here = []
     for listing in found.pods:
@@ -160,7 +163,7 @@ def _pods(found: Gathered, namespace: str, partly: bool) -> tuple[PodRow, ...]:
     if not rows and not partly:
         check_place(found)
         raise BadInput("there is no ovn-central pod in what was given", todo=todo)
-    # The time of the newest listing with objects; at least that of the last thing that happened to a pod.
+    # Use the time of the newest listing as the current time, or the latest Ready transition if that is later.
     clocks = [listing.source.at for listing in found.pods if listing.source.at is not None]
     now = max([*clocks, *(row.pod.ready_since or 0.0 for row in rows if row.since_1970)], default=0.0)
     causes = {log.pod: log for log in reversed(found.logs) if log.pod and log.id != "LEADER"}
@@ -181,10 +184,10 @@ def _pods(found: Gathered, namespace: str, partly: bool) -> tuple[PodRow, ...]:
 
 
 def _hosts(listed: Sequence[PodRow], rows: Sequence[NodeRow]) -> tuple[tuple[Node, ...], tuple[Node, ...]]:
-    """(the nodes that run ovn-central, nodes on which its pod has ended for good), in the order of the pods, with the
-    address that a pod there has: its node's own.
+    """Return the nodes that run ovn-central, and the nodes whose ovn-central pod has terminated permanently.
 
-    Raises :class:`BadInput` where two live pods can't both be right.
+    Nodes are in pod order. Each has its pod's address, which is also the node's address. Raise :class:`BadInput` if the
+    rows of two live pods conflict.
     """
     central = [row for row in listed if row.pod.app == CENTRAL and row.pod.node and row.pod.address]
     live = [row for row in central if row.pod.active] or central
@@ -218,8 +221,10 @@ def _hosts(listed: Sequence[PodRow], rows: Sequence[NodeRow]) -> tuple[tuple[Nod
 
 
 def _everyone(hosts: Sequence[Node], rows: Sequence[NodeRow], listed: tuple[str, ...]) -> tuple[Node, ...]:
-    """All nodes: first the nodes of pods that no listing has, then the listed nodes that have an address. These keep
-    the listing's order, which a real cluster has too."""
+    """Return the unlisted nodes that have pods, followed by the listed nodes that have an address.
+
+    Listed nodes keep their order, which matches the order in the real cluster.
+    """
     by_name = {row.node.name: row for row in rows}
     found = []
     for host in hosts:
@@ -261,7 +266,7 @@ _OWN = "ovn-central uses the node's own address"
 
 
 def _only_errors(found: Gathered, namespace: str) -> None:
-    """Raises :class:`BadInput` with what a server said in place of its status, where nothing else is known."""
+    """Raise :class:`BadInput` with the first error that a server returned instead of a status, if there is one."""
     said = [(one.source, one.error, one.database) for one in found.answers]
     said += [(source, words, Database.NB) for source, words in found.errors]
     for source, words, database in said[:1]:
@@ -273,13 +278,16 @@ def _only_errors(found: Gathered, namespace: str) -> None:
 def _reports(
     found: Gathered, place: Place, listed: Sequence[PodRow], nodes: Sequence[Node], hosts: int | None, namespace: str
 ) -> tuple[Report, ...]:
-    """What holds of each server. ``hosts``: how many nodes run ovn-central; None if one server's status is enough."""
+    """Return the authoritative report for each server.
+
+    ``hosts`` is the number of nodes that run ovn-central, or None if a single server's status is sufficient.
+    """
     reports = members.reports(found.answers, place)
     if hosts is not None:
         _both_databases(found, reports, hosts, namespace, all(node.ready for node in nodes))
     reports = members.with_storage(reports, found.storage, found.answers, place)
-    # Servers that others still hear from are left out if their pods have just been replaced: there is no pod on their
-    # nodes, and as many pods wait for a node.
+    # Drop inferred servers whose pods were just replaced, even though their peers heard from them recently. Their nodes
+    # have no pod, and at least as many pods are unscheduled.
     central = [row.pod for row in listed if row.pod.app == CENTRAL and row.pod.active]
     at = {node.address for node in nodes if any(pod.node == node.name for pod in central)}
     at |= {str(pod.address) for pod in central}
@@ -294,12 +302,14 @@ def _reports(
 
 
 def _both_databases(found: Gathered, reports: Sequence[Report], hosts: int, namespace: str, all_up: bool) -> None:
-    """Raises :class:`BadInput` if a database has no status, unless as many servers were asked as there are ``hosts``:
-    only then is it known that no server has a status to give."""
+    """Raise :class:`BadInput` if a database has no status and fewer than ``hosts`` servers were queried.
+
+    Only a query of every server proves that no status is available.
+    """
     told = {database: [report for report in reports if report.database is database] for database in DATABASES}
     missing = [db for db, own in told.items() if len(own) < hosts and all(report.status is None for report in own)]
     for database in missing:
-        # kubectl ko asks the pod with the leader's label, which a dead node keeps
+        # kubectl ko queries the pod with the leader label, which a pod on a dead node keeps.
         asked = (f"kubectl ko {db} status" if all_up else every_status(db, namespace) for db in missing)
         todo = f"add what this prints: {'; '.join(asked)}"
         error = next((one for one in found.answers if one.database is database), None)
@@ -315,7 +325,7 @@ def _both_databases(found: Gathered, reports: Sequence[Report], hosts: int, name
 
 
 def _complete(reports: Sequence[Report], listed: Sequence[PodRow], nodes: Sequence[Node], namespace: str) -> None:
-    """Raises :class:`BadInput` if a server answers whose pod is not listed: a plan would count too few replicas."""
+    """Raise :class:`BadInput` if a running server has no listed pod, because a plan would undercount the replicas."""
     central = [row.pod for row in listed if row.pod.app == CENTRAL]
     at = {pod.address for pod in central} | {pod.node for pod in central}
     at |= {node.address for node in nodes if node.name in at}
@@ -338,11 +348,12 @@ def _complete(reports: Sequence[Report], listed: Sequence[PodRow], nodes: Sequen
 
 
 def _usual_order(reports: Sequence[Report], listed: Sequence[PodRow], hosts: Sequence[Node]) -> tuple[str, ...]:
-    """NODE_IPS where no text tells it: the nodes that run ovn-central, then members without a pod, whose nodes are most
-    likely gone. A server without a leader may know members of long ago, and counts only if no server has a leader.
+    """Infer NODE_IPS: the nodes that run ovn-central, then the members without a pod, whose nodes are probably gone.
 
-    A pod that does not run on a node that is no member, while a member has no pod, is most likely on a node with a new
-    address, which NODE_IPS lacks."""
+    A server without a leader may have an outdated member list, so it is used only if no server has a leader. If a
+    member has no pod, exclude non-member nodes whose pod is not Ready. Such a node probably has a new address that is
+    not in NODE_IPS.
+    """
     statuses = [report.status for report in reports if report.status is not None]
     statuses = [status for status in statuses if status.has_leader] or statuses
     told = dict.fromkeys(host_of(entry.address) for status in statuses for entry in status.servers)
@@ -353,7 +364,7 @@ def _usual_order(reports: Sequence[Report], listed: Sequence[PodRow], hosts: Seq
     return (*(node.address for node in hosts if node.address not in moved), *lost)
 
 
-# -- the rest --------------------------------------------------------------------------------------------------------
+# Unused input and assumptions.
 
 
 def _unread(
@@ -363,15 +374,18 @@ def _unread(
     without: Sequence[NodeRow],
     earlier: Sequence[Between],
 ) -> Iterator[Unread]:
-    """The lines that were not used, and those that are ``earlier`` than the last look. ``without`` are nodes that have
-    no address."""
+    """Yield the input that was not used.
+
+    ``without`` lists the nodes that have no address. ``earlier`` lists the lines that later output superseded.
+    """
     for other in found.others:
         yield Unread(other.source.name, other.source.line, other.name, "left out, as ovn-central has no such database")
     for name, error in found.strangers:
         yield Unread(name, 1, error.seen.partition(": ")[2], "nothing there tells of the cluster")
     failing = {pod.name for pod in view.pods_of(CENTRAL) if not pod.ready}
     for log in found.logs:
-        if log.id != "LEADER" and log.pod not in failing:  # elections are soon over, and findings have the rest
+        # Elections are transient, and findings already cover failing pods.
+        if log.id != "LEADER" and log.pod not in failing:
             cause = f"from a log, which may be old: {log.meaning} (ovnswap explain {log.id})"
             yield Unread(log.source.name, log.source.line, log.text, cause)
     if without:
@@ -387,11 +401,14 @@ def _unread(
 
 
 def _assumed(view: ClusterView, found: Gathered) -> Iterator[str]:
-    """What a plan assumes though no text shows it, in few lines. Labels, directories and releases are not among them:
-    where these are unknown, a plan's commands look them up, or are right for all."""
+    """Yield short descriptions of what a plan assumes without evidence from the input.
+
+    Labels, directories and versions are omitted. If they are unknown, the plan's commands look them up or work for any
+    value.
+    """
     listed = join_list(view.node_ips)
     if not listed:
-        pass  # only of a server that is joining anything is known
+        pass  # The input describes only a joining server.
     elif not view.knows(Fact.NODE_IPS):
         who = "pods" if view.pods else "servers"
         also = "" if view.knows(Fact.CLIENTS) else ", and OVN_DB_IPS everywhere"

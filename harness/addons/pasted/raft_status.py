@@ -1,4 +1,4 @@
-"""Finds every ``cluster/status`` in a terminal's log, and the errors that servers printed instead of one."""
+"""Find each ``cluster/status`` output in a terminal log, and the errors that servers returned instead."""
 
 from __future__ import annotations
 
@@ -22,22 +22,24 @@ _PARTS = ("next_index=", "match_index=", "last msg", " ms ago", "(self)", " at t
 _HEADLESS = ("Cluster ID:", "Server ID:", "Servers:", "Election timer:")
 _STORAGE = re.compile(r"status: (\S.*)")
 _NAMED_STORAGE = re.compile(r"(?:pod/)?(?P<name>[A-Za-z0-9][\w.-]*) (?P<database>nb|sb) status: (?P<words>\S.*)")
-"""The storage status as commands of ovnswap print it (harness.procedures.steps.command_lines.storage_line), with the
-name of the pod."""
+"""A storage status with its pod name, as printed by harness.procedures.steps.command_lines.storage_line."""
 _CHECKED_POD = re.compile(r"get dbstatus in pod (\S+)")
 _CHECKED = re.compile(r"(?P<database>nb|sb) db status status: (?P<words>\S.*)")
-"""``kubectl ko nb dbstatus``: a pod's name, and both of its databases below (dist/images/kubectl-ko)."""
+"""A line of ``kubectl ko nb dbstatus``, which prints both databases below each pod name (dist/images/kubectl-ko)."""
 _HEADING = re.compile(r"pod/(?P<name>[A-Za-z0-9][\w.-]*) (?P<database>nb|sb)")
-"""Heading above each answer when every server was asked (harness.procedures.steps.command_lines.every_status)."""
+"""The heading above each server's response (harness.procedures.steps.command_lines.every_status)."""
 FURTHEST = 6
-"""Most rows of a terminal that one line of a status may fill."""
+"""The maximum number of terminal rows for one wrapped status line."""
 NARROWEST = 54
-"""Length of the line ``Server ID:``, which every status has: a terminal that wrapped it was narrower."""
+"""The length of the ``Server ID:`` line of every status. If all lines are shorter, the terminal wrapped it."""
 
 
 class Line(NamedTuple):
-    """``is_widest``: no line around it is longer, so a terminal may have wrapped it there, and a blank at its end may
-    be lost."""
+    """A numbered line.
+
+    ``is_widest`` is true if the line spans the full width of its section. A terminal may then have wrapped it and
+    dropped a trailing space.
+    """
 
     number: int
     text: str
@@ -46,8 +48,11 @@ class Line(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class Answer:
-    """One server's answer. ``status`` is None if the answer was ``error``; ``pod`` and ``host``: where it was asked, ""
-    if the command does not say."""
+    """One server's response to a status query.
+
+    ``status`` is None if the server returned ``error``. ``pod`` and ``host`` identify where the query ran, and are ""
+    if the command does not show that.
+    """
 
     source: Source
     database: Database
@@ -56,12 +61,12 @@ class Answer:
     pod: str = ""
     host: str = ""
     last: int = 0
-    """The number of its last line."""
+    """The number of the response's last line."""
 
 
 @dataclass(frozen=True, slots=True)
 class StorageWords:
-    """One server's answer to ``ovsdb-server/get-db-storage-status``. ``of_anybody``: the server is unknown."""
+    """A response to ``ovsdb-server/get-db-storage-status``. ``of_anybody`` is true if the server is unknown."""
 
     source: Source
     database: Database
@@ -88,15 +93,15 @@ class OtherDatabase:
     last: int
 
     def refused(self) -> BadInput:
-        """An error for texts that have it in the place of nb or sb."""
+        """Return the error for input that contains this database instead of nb or sb."""
         todo = "add what this prints: kubectl ko nb status"
         return self.source.refused(f"{self.name} is not a database of ovn-central", todo=todo)
 
 
 def answers(section: Section) -> Iterator[Answer | StorageWords | OtherDatabase]:
-    """Every answer of nb's and sb's servers in ``section``, and those of other databases.
+    """Yield each server response in ``section``, including statuses of databases other than nb and sb.
 
-    Raises :class:`harness.errors.BadInput` for a status that is damaged or cut off.
+    Raise :class:`harness.errors.BadInput` if a status is malformed or truncated.
     """
     named = [*_named_storage(section)]
     yield from named
@@ -117,7 +122,8 @@ def answers(section: Section) -> Iterator[Answer | StorageWords | OtherDatabase]
     while position < len(lines):
         number, line, _ = lines[position]
         after = next((one.text for one in lines[position + 1 : position + 4] if one.text), "")
-        if _NAME.fullmatch(line) and (after.startswith("Cluster ID:") or "OVN_" in line):  # other objects have names
+        # Other objects also have a Name: line.
+        if _NAME.fullmatch(line) and (after.startswith("Cluster ID:") or "OVN_" in line):
             end = _end(lines, position)
             first, block = _block(lines, position, end)
             yield _answer(section.source(first), block, told, lines[end - 1].number)
@@ -134,7 +140,7 @@ def _is_known(line: str) -> bool:
 
 
 def _end(lines: list[Line], position: int) -> int:
-    """Position after the last line of the status whose ``Name:`` is at ``position``."""
+    """Return the index after the last line of the status whose ``Name:`` line is at ``position``."""
     servers = False
     for at in range(position + 1, len(lines)):
         line = lines[at].text
@@ -143,17 +149,20 @@ def _end(lines: list[Line], position: int) -> int:
             return above if _NICKNAME.fullmatch(lines[above].text) else at
         if line.startswith("status:"):
             return at + 1
-        if servers and line and not any(part in line for part in _PARTS):  # it describes no server
+        if servers and line and not any(part in line for part in _PARTS):  # The line is not a server entry.
             before = lines[at - 1]
-            if begins_line(line) or not (before.is_widest and is_whole_line(before.text + line)):  # nor is it wrapped
+            # It is not the continuation of a wrapped entry either.
+            if begins_line(line) or not (before.is_widest and is_whole_line(before.text + line)):
                 return at
         servers = servers or line == "Servers:"
     return len(lines)
 
 
 def _block(lines: list[Line], name: int, end: int) -> tuple[int, list[Line]]:
-    """(number of the first line, all lines) of a status, from the nickname on. A lost nickname is replaced by the
-    beginning of the server's id, which it is except for ``unix:`` addresses."""
+    """Return the first line number and the lines of a status, starting with its nickname.
+
+    The nickname is restored from the server ID prefix, which it equals unless the server has a ``unix:`` address.
+    """
     block = [line for line in lines[name:end] if line.text]
     above = next((lines[n] for n in range(name - 1, -1, -1) if lines[n].text), Line(0, "", False))
     own = next((found[1] for line in block if (found := _SERVER_ID.match(line.text)) is not None), "")
@@ -183,8 +192,10 @@ def _answer(source: Source, block: list[Line], told: Asked, last: int) -> Answer
 
 
 def _unwrapped(block: list[Line]) -> list[tuple[int, str]]:
-    """The lines before a terminal wrapped them: a row that can't begin a line is joined to the one above. Rows that do
-    not fit together are kept, and make the status an error."""
+    """Undo terminal wrapping by joining each row that cannot start a status line to the previous row.
+
+    Rows that do not form a valid line are left for the status parser to reject.
+    """
     found: list[tuple[int, list[str]]] = []
     for position, (number, line, _) in enumerate(block):
         if position > 1 and block[position - 1].is_widest and not begins_line(line):
@@ -195,7 +206,7 @@ def _unwrapped(block: list[Line]) -> list[tuple[int, str]]:
 
 
 def _joined(rows: list[str]) -> str:
-    """The rows joined to one line; a blank that was lost at a row's end is put back."""
+    """Join wrapped rows into one line, restoring any space that was lost at the end of a row."""
     line = rows[0]
     for taken, row in enumerate(rows[1 : FURTHEST + 1], 2):
         made = (line + row, f"{line} {row}")
@@ -203,7 +214,7 @@ def _joined(rows: list[str]) -> str:
     return line
 
 
-# -- without a status ------------------------------------------------------------------------------------------------
+# Sections without a status.
 
 
 def _without_status(section: Section) -> Iterator[Answer | StorageWords]:
@@ -218,7 +229,7 @@ def _without_status(section: Section) -> Iterator[Answer | StorageWords]:
         yield StorageWords(source, told.database, worst, told.pod, told.host, of_anybody=len(words) > 1)
         return
     for source, said in words:
-        if said.startswith("ovsdb error"):  # in a loop, or without its command
+        if said.startswith("ovsdb error"):  # The output comes from a loop, or its command is missing.
             names = databases(section.command)
             yield from (
                 StorageWords(source, db, said, "", "", of_anybody=True) for db in DATABASES if db.value in names
@@ -258,7 +269,7 @@ def _named_errors(section: Section) -> Iterator[Answer]:
             heading = None
 
 
-# -- whether a status was copied completely ----------------------------------------------------------------------------
+# Checking that a status was copied completely.
 
 STATES = (
     *("cluster member", "joining cluster", "leaving cluster", "left cluster", "failed"),
@@ -268,10 +279,10 @@ _SHORT_NAME = re.compile(r"[0-9a-f]{4}|self|unknown")
 
 
 def what_is_lost(status: MemberStatus) -> str:
-    """What the text of ``status`` lacks; "" if nothing. Its parts refer to each other, so a lost or cut line is
-    noticed.
+    """Describe the first missing part of ``status``, or return "" if it is complete.
 
-    The rules are those by which ovsdb-server prints it (ovsdb/raft.c, functions in brackets).
+    The fields of a status refer to each other, which reveals missing or truncated lines. The checks follow the way
+    ovsdb-server prints a status. Function names in the comments refer to ovsdb/raft.c.
     """
     return next(_losses(status), "")
 
@@ -287,8 +298,8 @@ def _losses(status: MemberStatus) -> Iterator[str]:
         yield f"Role: is leader, and Leader: {status.leader}"
     if missing := _unlisted(status):
         yield f"Servers: lacks {', '.join(missing)}"
-    # Configured servers without a connection, not even a broken one: a server has one to each address
-    # (raft_open_conn()). Servers through which it has joined may still be called 0000.
+    # A server has a connection, possibly a broken one, to every configured address (raft_open_conn()). Connections that
+    # it used to join may still be named 0000.
     out = [item.nickname for item in status.connections if item.outgoing]
     reached = {status.address, *(entry.address for entry in status.servers if entry.nickname in out)}
     addresses = {entry.nickname: entry.address for entry in status.servers if entry.address not in reached}
@@ -296,7 +307,7 @@ def _losses(status: MemberStatus) -> Iterator[str]:
         yield f"Connections: lacks {', '.join(addresses)}"
     if own := next((entry for entry in status.servers if entry.is_self and entry.address != status.address), None):
         yield f"Address: is {status.address}, and {own.address} below Servers:"
-    # A leader that knows a server's log position also knows the time of its message (raft_handle_append_reply()).
+    # If a leader knows a server's match index, it also knows the time of its last message (raft_handle_append_reply()).
     unheard = [
         one.nickname for one in status.servers if not one.is_self and one.match_index and one.last_msg_ms is None
     ]
@@ -307,11 +318,10 @@ def _losses(status: MemberStatus) -> Iterator[str]:
 
 
 def _unlisted(status: MemberStatus) -> tuple[str, ...]:
-    """Servers that are under ``Connections:`` but not under ``Servers:``, though they are configured; "self" if a
-    leader lacks itself.
+    """Return the servers that have an outgoing connection but are missing from ``Servers:``.
 
-    A server only connects to configured ones, except while one joins or is removed; but any server may connect to it
-    (raft_conn_should_stay_open()).
+    Return ``("self",)`` if a leader does not list itself. A server connects only to configured servers, except during a
+    join or removal. Incoming connections are ignored because any server may connect (raft_conn_should_stay_open()).
     """
     known = {entry.nickname for entry in status.servers}
     known |= {server.nickname for server in (*status.adding, *status.removing)}

@@ -32,16 +32,19 @@ def read_cluster(
     partly: bool = False,
     strict: bool = False,
 ) -> KnownCluster:
-    """The cluster that ``texts`` describe together; each says by itself what it holds, in any order.
+    """Build a cluster view from ``texts``, which are recognized by content and may be in any order.
 
-    ``namespace`` and ``node_ips``, which is NODE_IPS in its order, overrule what the texts say. The view's time is 0,
-    and what happened before is negative. ``partly``: one server's status is enough, as for a look; a plan needs both
-    databases and the pods. ``strict``: a text without anything about the cluster is refused; else it is ``unread``.
-    Raises :class:`harness.errors.BadInput` naming the text and its line where two contradict each other, or all tell
-    too little.
+    The view's time is 0, and earlier events have negative times. Conflicting or insufficient input raises
+    :class:`harness.errors.BadInput`, with the input's name and line where applicable.
+
+    Args:
+        namespace: Overrides the namespace in the input.
+        node_ips: The ordered NODE_IPS list, which overrides the input.
+        partly: Accept a single server's status, as for a status report. A plan needs both databases and the pods.
+        strict: Reject an input without cluster information instead of listing it in ``unread``.
     """
-    # Of cluster files (ovnswap collect) only the newest counts: each tells of the whole cluster, and what a server said
-    # before it fell silent would count as news.
+    # Use only the newest file from ovnswap collect, because each one describes the whole cluster. Otherwise, the old
+    # status of a server that is now unresponsive would appear current.
     made = {text: at for text in texts if (at := made_at(text.content)) is not None}
     last = max(made, key=lambda text: made[text], default=None)
     old = {text: at for text, at in made.items() if last is not None and at < made[last]}
@@ -50,7 +53,7 @@ def read_cluster(
     for text, at in old.items():
         cause = f"older than {last and last.name}, which tells of the whole cluster"
         outdated.append(Unread(text.name, 1, f"{at:%Y-%m-%d %H:%M:%S} UTC", cause))
-        with suppress(BadInput):  # nothing is taken from it
+        with suppress(BadInput):  # An outdated file is used only to check that it is from the same cluster.
             older.append(gather([text]))
     check_one_cluster([gathered, *older])
     if strict and gathered.strangers:
@@ -59,6 +62,7 @@ def read_cluster(
         found = combined(gathered, namespace, node_ips, partly=partly)
     except BadInput:
         if gathered.strangers:
-            raise gathered.strangers[0][1] from None  # most likely the text that was to have what is missing
+            # The unrecognized input was probably meant to provide the missing data.
+            raise gathered.strangers[0][1] from None
         raise
     return replace(found, unread=(*outdated, *found.unread))

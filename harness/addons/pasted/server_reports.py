@@ -1,4 +1,4 @@
-"""One report for each server: its own answer, or what other servers' answers say about it."""
+"""Build one report per server, from its own response or from what its peers report about it."""
 
 from __future__ import annotations
 
@@ -13,13 +13,13 @@ from harness.cluster.status_precedence import Statement, settled
 
 @dataclass(frozen=True, slots=True)
 class Place:
-    """Finds the node of a server. ``by_pod`` and ``by_address`` have the names of nodes."""
+    """Resolves a server to its node. ``by_pod`` and ``by_address`` map to node names."""
 
     by_pod: Mapping[str, str]
     by_address: Mapping[str, str]
 
     def of(self, answer: Answer | StorageWords) -> str:
-        """The node's name; the server's address if no node is known; "" if neither is known."""
+        """Return the server's node name, falling back to its address, or "" if both are unknown."""
         status = answer.status if isinstance(answer, Answer) else None
         address = host_of(status.address) if status is not None else ""
         known = self.by_pod.get(answer.pod) or self.by_address.get(address)
@@ -27,10 +27,10 @@ class Place:
 
 
 def reports(answers: Sequence[Answer], place: Place) -> tuple[Report, ...]:
-    """One report for each server, as :func:`settled` has it: also for servers that were not asked, if others hear from
-    them. An error of an unknown server gets no report.
+    """Return one report per server, as determined by :func:`settled`.
 
-    Raises :class:`harness.errors.BadInput` if two answers contradict each other and it is unknown which is newer.
+    Servers that were not queried are included if their peers hear from them. Errors from unknown servers are skipped.
+    Raise :class:`harness.errors.BadInput` if two responses conflict and their order is unknown.
     """
     told = [
         Statement(Report(node, answer.database, answer.status, answer.error), answer.source.moment)
@@ -41,7 +41,7 @@ def reports(answers: Sequence[Answer], place: Place) -> tuple[Report, ...]:
 
 
 def overruled(answers: Sequence[Answer], held: Sequence[Report], place: Place) -> list[Answer]:
-    """Errors of servers that their leader has heard since."""
+    """Return the errors of servers that the leader has heard from since."""
     heard = {(one.database, one.node) for one in held if one.derived}
     return [one for one in answers if one.status is None and (one.database, place.of(one)) in heard]
 
@@ -49,11 +49,11 @@ def overruled(answers: Sequence[Answer], held: Sequence[Report], place: Place) -
 def with_storage(
     reports: Sequence[Report], storage: Sequence[StorageWords], answers: Sequence[Answer], place: Place
 ) -> tuple[Report, ...]:
-    """``reports`` with the storage status of servers that were asked for it separately, unless one of their ``answers``
-    has a newer one. A server of which only damaged storage is known gets a report of its own.
+    """Add separately queried storage statuses to ``reports``, unless ``answers`` contains a newer one.
 
-    A storage status that names no server is the leader's, as ``kubectl ko`` asks the pod with the leader's label. The
-    leader may have changed since, so only a later check of the same kind clears a damage.
+    A server that is known only by its damaged storage gets its own report. A storage status without a server name is
+    attributed to the leader, because ``kubectl ko`` queries the pod with the leader label. The leader may have changed
+    since, so only a later check of the same kind clears such damage.
     """
     leaders = {one.database: one.node for one in reports if one.status is not None and one.status.is_leader}
     words: dict[tuple[Database, str], StorageWords] = {}
@@ -71,7 +71,7 @@ def with_storage(
         if (said := words.get((database, ""))) is not None:
             later = {place.of(one) for one in storage if one.database is database and _is_later(one, said)}
             if later.issuperset(one.node for one in reports if one.database is database) and later:
-                del words[database, ""]  # each server was asked since
+                del words[database, ""]  # Every server has been queried since.
     found = []
     for report in reports:
         said = words.pop((report.database, report.node), None) if report.status is not None else None

@@ -1,4 +1,4 @@
-"""Which changes and faults between the looks at a cluster make these looks out of date."""
+"""Determine which changes and faults in the input make earlier output stale."""
 
 from __future__ import annotations
 
@@ -16,19 +16,22 @@ from harness.cluster.raft_status import has_no_cluster
 from harness.cluster.status_precedence import Moment
 
 LONGEST = 160
-"""Most characters of a line that are shown."""
+"""The maximum number of characters to show from a line."""
 
 
 class Worth(NamedTuple):
-    """``remarks``: lines that no later look has settled; ``earlier``: lines that a later look has settled."""
+    """The changes and faults that are still relevant (``remarks``) or superseded by later output (``earlier``)."""
 
     remarks: tuple[Remark, ...]
     earlier: tuple[Between, ...]
 
 
 def worth(found: Gathered, nodes: Sequence[Node], pods: Sequence[Pod], overruled: Iterable[Answer]) -> Worth:
-    """Sorts the changes and faults in ``found`` that are about the databases, ``nodes`` or ``pods``. Errors of pods
-    that are not Ready are left to the findings. ``overruled``: errors of servers that their leader has heard since."""
+    """Classify the changes and faults that concern the databases, ``nodes`` or ``pods`` as relevant or superseded.
+
+    Errors from pods that are not Ready are skipped, because findings cover them. ``overruled`` lists the errors of
+    servers that the leader has heard from since.
+    """
     looks = {db.value: [one.source for one in found.answers if one.database is db and one.status] for db in DATABASES}
     looks |= {PODS: [one.source for one in found.pods], NODES: [one.source for one in found.nodes]}
     silent = {pod.name for pod in pods if not pod.ready}
@@ -36,7 +39,8 @@ def worth(found: Gathered, nodes: Sequence[Node], pods: Sequence[Pod], overruled
     named = re.compile(rf"(?<![\w.-])(?:{'|'.join(map(re.escape, sorted(names))) or '(?!)'})(?![\w-]|\.\w)", re.ASCII)
     troubles = [one for one in found.troubles if one.pod not in silent and (not one.about or named.search(one.about))]
     for row in found.workloads if not silent and looks[PODS] else ():
-        if row.name == CENTRAL and row.ready < row.replicas:  # though all pods that are listed are Ready
+        # This contradicts the pod listing, in which all pods are Ready.
+        if row.name == CENTRAL and row.ready < row.replicas:
             troubles.append(Between(row.source, f"{CENTRAL} {row.ready}/{row.replicas}", frozenset({PODS})))
         elif row.replicas and not row.ready:
             troubles.append(Between(row.source, f"{row.name} 0/{row.replicas}", NOTHING, lasts=True))
@@ -61,6 +65,6 @@ def worth(found: Gathered, nodes: Sequence[Node], pods: Sequence[Pod], overruled
 
 
 def _is_followed(change: Source, looks: Iterable[Source]) -> bool:
-    """Whether somebody has looked later, as far as that is known."""
+    """Return whether any of ``looks`` is known to be later than ``change``."""
     at = Moment(change.at, change.name, change.line)
     return any(at.order(Moment(look.at, look.name, look.line)) > 0 for look in looks)

@@ -1,6 +1,6 @@
-"""Divides a terminal's log into commands and their outputs, and names the place of each fact in it.
+"""Split a terminal log into commands and their output, and track the source location of each fact.
 
-A text without commands is one part: what it contains is recognised by its content, never by the command alone.
+Input without commands forms one section. Output is recognized by its content, never by the command alone.
 """
 
 from __future__ import annotations
@@ -19,13 +19,13 @@ from harness.errors import BadInput
 from harness.util.terminal_text import plain
 
 _ASKED = re.compile(r"status OVN_(?:North|South)bound$")
-"""The end of a command that asks a server."""
+"""The end of a command that queries a server's status."""
 _CLOSING = {"{": "}", "[": "]"}
 
 
 @dataclass(frozen=True, slots=True)
 class Text:
-    """One text as somebody gave it. ``name`` is the file's name, for messages."""
+    """One input as the user provided it. ``name`` is the file name to show in messages."""
 
     name: str
     content: str
@@ -33,8 +33,13 @@ class Text:
 
 @dataclass(frozen=True, slots=True)
 class Source:
-    """Where a fact stands. ``at`` is in seconds since 1970, None if unknown; ``command`` printed the text, "" if
-    unknown; ``output`` is the line at which its output begins."""
+    """The location of a fact in the input.
+
+    Attributes:
+        command: The command that printed it, or "" if unknown.
+        at: The Unix time at which it was printed, or None if unknown.
+        output: The line on which the command's output starts.
+    """
 
     name: str
     line: int
@@ -44,21 +49,24 @@ class Source:
 
     @property
     def moment(self) -> Moment:
-        """When it was printed. What one command prints is of one moment."""
+        """The time at which the fact was printed. All output of one command has the same moment."""
         return Moment(self.at, self.name, self.output)
 
     def __str__(self) -> str:
         return f"{self.name}, line {self.line}"
 
     def refused(self, seen: str, *, why: str = "", todo: str = "") -> BadInput:
-        """An error for unusable content at this place."""
+        """Return an error for invalid content at this location."""
         return BadInput(f"{self}: {seen}", why=why, todo=todo)
 
 
 @dataclass(frozen=True, slots=True)
 class Section:
-    """The output of one command in the text ``name``. ``command`` and ``host`` are "" if they are unknown; ``line`` is
-    the number of the first line of ``text``, from 1; ``at`` is when it was printed (:class:`Source`)."""
+    """The output of one command in the input ``name``.
+
+    ``command`` and ``host`` are "" if unknown. ``line`` is the 1-based number of the first line of ``text``. ``at`` is
+    the time of the output, as in :class:`Source`.
+    """
 
     name: str
     command: str
@@ -68,17 +76,19 @@ class Section:
     at: float | None = None
 
     def lines(self) -> list[tuple[int, str]]:
-        """The output's lines with their numbers."""
+        """Return the output as (line number, text) pairs."""
         return list(enumerate(self.text.split("\n"), self.line))
 
     def source(self, line: int = 0) -> Source:
-        """The origin of what is in that line, or of the whole output."""
+        """Return the source location of ``line``, or of the start of the output by default."""
         return Source(self.name, line or self.line, self.command, self.at, self.line)
 
 
 def sections(given: Text) -> Iterator[Section]:
-    """The parts of a text in order, one for each command, even if it printed nothing. Together they have all lines
-    except the commands."""
+    """Yield one section per command in order, even if the command printed nothing.
+
+    Together, the sections contain every line except the commands themselves.
+    """
     text = bare(plain(given.content))
     command = host = ""
     begin = position = 0
@@ -94,7 +104,7 @@ def sections(given: Text) -> Iterator[Section]:
         after, lines = end + 1, 1
         opening = line.rstrip() if line[:1] in _CLOSING else ""
         if opening in _CLOSING and opening not in unclosed and (last := text.find(f"\n{_CLOSING[opening]}", end)) >= 0:
-            closed = line_end(last + 1)  # a JSON text is passed over at once
+            closed = line_end(last + 1)  # Skip a whole JSON document in one step.
             lines += text.count("\n", end, closed)
             after = closed + 1
         elif opening in _CLOSING:
@@ -109,7 +119,7 @@ def sections(given: Text) -> Iterator[Section]:
                 if command.endswith("\\"):
                     command = f"{command[:-1].rstrip()} {rest.removeprefix('> ')}"
                 elif "appctl" in command and not _ASKED.search(command) and _ASKED.search(f"{command}{rest}"):
-                    command = f"{command}{rest}"  # the terminal has wrapped it
+                    command = f"{command}{rest}"  # The terminal wrapped the command.
                 else:
                     break
                 after, lines = end + 1, lines + 1
@@ -119,14 +129,14 @@ def sections(given: Text) -> Iterator[Section]:
         yield Section(given.name, command, first, text[begin:], host)
 
 
-# -- what a command asked for ----------------------------------------------------------------------------------------
+# Parsing the command of a section.
 
 
 @dataclass(frozen=True, slots=True)
 class Asked:
-    """What a command says about its output; "" and None if it does not.
+    """The context that a command provides for its output. Unknown values are empty or None.
 
-    ``names``: the objects that it was limited to; ``pod`` and ``host``: where it ran.
+    ``words`` holds the arguments, including any object names. ``pod`` and ``host`` identify where the command ran.
     """
 
     program: str = ""
@@ -138,26 +148,26 @@ class Asked:
 
     @property
     def lists_some(self) -> bool:
-        """Whether it was limited to some objects, by names, a label or a field."""
+        """Whether the command is a ``get`` that is limited to specific objects by name or by a field selector."""
         rest = [word for word in self.words if not word.startswith("-")]
         named = any("/" in word for word in rest[1:2]) or len(rest) > 2
         return "get" in self.words and (named or any(word.startswith("--field-selector") for word in self.words))
 
 
 _FORMAL = ("container", "context", "kubeconfig", "output", "selector")
-"""Options that say nothing about which objects were asked for."""
+"""Options that are omitted from ``Asked.words``."""
 _POD = re.compile(r"(?<![a-z0-9.-])ovn-central-[a-z0-9.-]+")
-"""Also in the path of its log on the node."""
+"""An ovn-central pod name, which also appears in the path of the pod's log on the node."""
 _CLIENTS = ("kubectl", "kubecolor", "k", "oc", "helm")
-"""Programs that answer for the cluster, on whatever host they are typed."""
+"""Programs whose output describes the cluster, regardless of the host on which they run."""
 _ENDS = ("|", "||", "&&", ";", ">", ">>", "2>&1")
 
 
 def asked(section: Section) -> Asked:
-    """What the section's command says about its output. Only the part before a pipe counts: filters follow it."""
+    """Parse the section's command. Ignore everything after the first pipe, separator or redirection."""
     try:
         words = shlex.split(section.command)
-    except ValueError:  # a quote that is not closed
+    except ValueError:  # The command has an unclosed quote.
         words = section.command.split()
     ends = [n for n, word in enumerate(words) if word in _ENDS or word.endswith(";")]
     words = [word.rstrip(";") for word in words[: ends[0] + words[ends[0]].endswith(";")]] if ends else words
@@ -172,7 +182,8 @@ def asked(section: Section) -> Asked:
     if "--" in rest:
         at = rest.index("--")
         rest, inside = rest[:at], rest[at + 1 :]
-    namespace, plain_words = "", []  # kubectl's other arguments, without formal options
+    # plain_words collects the arguments other than the namespace and the _FORMAL options.
+    namespace, plain_words = "", []
     for part in kubectl.parts(rest):
         if isinstance(part, str):
             plain_words.append(part)

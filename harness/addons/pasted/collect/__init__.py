@@ -19,13 +19,13 @@ from harness.errors import BadInput
 from harness.util.terminal_text import plain
 
 VERSION = 1
-"""Of the file's format. Each version must be readable for ever: people keep such files."""
+"""The file format version. Every version must stay readable, because users keep these files."""
 
 _FIRST = re.compile(r"# ovnswap cluster file, version (\d+)")
 
 
 def script(*, namespace: str = "", context: str = "") -> str:
-    """The script, which looks into ``namespace`` and asks ``context`` if it is not told otherwise."""
+    """Return the collection script, with ``namespace`` and ``context`` as its defaults."""
     text = _script()
     for name, value in (("namespace", namespace), ("context", context)):
         text = text.replace(f"\n{name}=\n", f"\n{name}={shlex.quote(value) if value else ''}\n", 1)
@@ -33,16 +33,18 @@ def script(*, namespace: str = "", context: str = "") -> str:
 
 
 def is_cluster_file(content: bytes | str) -> bool:
-    """Whether the script has written it, in this version or a later one."""
+    """Return whether ``content`` was written by any version of the collection script."""
     begin = content[:200]
-    if isinstance(begin, bytes):  # Windows PowerShell saves UTF-16
+    if isinstance(begin, bytes):  # Windows PowerShell saves output as UTF-16.
         begin = begin.replace(b"\0", b"").decode("ascii", errors="ignore")
     return _FIRST.match(begin) is not None
 
 
 def redact(text: str, name: str) -> str:
-    """A cluster's file with other names and addresses. Raises :class:`BadInput` for another text: what is a name there
-    can't be told for sure."""
+    """Return a cluster file with its names and addresses replaced.
+
+    Raise :class:`BadInput` for any other input, because names cannot be identified reliably in it.
+    """
     first = _FIRST.match(text)
     if first is None or int(first[1]) > VERSION:
         seen = f"{name} is no file that the script of `ovnswap collect` has written"
@@ -60,7 +62,7 @@ def redact(text: str, name: str) -> str:
 
 
 def made_at(text: str) -> datetime | None:
-    """When the script has written ``text``, however it was saved since; None for another one."""
+    """Return the collection time of a cluster file, ignoring terminal formatting. Return None for other input."""
     begin = plain(text[:1000])
     found = re.search(r"^\$ date .*\n(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ)", begin, re.M)
     return datetime.fromisoformat(found[1]) if found is not None and is_cluster_file(begin) else None
