@@ -1,6 +1,6 @@
-"""The commands that a runbook may have, as a table: a form, an example of it, and what it means.
+"""The table of recognized runbook commands, each with a verb, an example and a pattern.
 
-``docs/runbooks.md`` shows the same table; a test compares the two.
+``docs/runbooks.md`` contains the same table, and a test keeps the two in sync.
 """
 
 from __future__ import annotations
@@ -16,9 +16,9 @@ from harness.addons.runbooks.formats.source_file import Heading
 from harness.cluster import DATABASES
 
 NAMES = tuple(name for database in DATABASES for name in (database.file, database.header))
-"""What counts of the files in the databases' directory."""
+"""The relevant file names in the database directory."""
 RUNTIME = r"(?:(?:/var)?/run/(?:ovn|openvswitch)|/etc/(?:origin/)?openvswitch|/var/lib/openvswitch)(?:/\S*)?"
-"""What running servers and agents need beside the databases."""
+"""Paths other than the database directory that running servers and ovs-ovn pods need."""
 UNPLACED = "on which machine it is typed is not said, and a member that stays would lose its databases"
 GOOD = "whether the file that takes its place is good can't be told"
 NO_STEP = "no rule knows what it does to the members: only a run shows that"
@@ -26,7 +26,7 @@ _KNOWN = re.compile(
     r"kubectl (?:ko (?:[ns]b restore|reload|\w+ctl)|apply|create|replace|edit|run|debug|patch|set|annotate|rollout undo"
     r"|label (?!no)|delete|scale|cp|exec \S+ -- (?!.*cluster/))|(?!kubectl|ssh|sleep|(?:ba)?sh|\S*/|.*cluster/)"
 )
-"""Commands that are no steps, and no mistakes either, if their program is one that runbooks call."""
+"""Commands that have no corresponding step but are not errors, provided that the program is a known one."""
 _PLACEHOLDER = re.compile(r"<[^<>]*>")
 _NODE = r"(?P<node>(?!-)\S+)"
 _DB = r"(?P<db>nb|sb)"
@@ -44,7 +44,7 @@ _IN_POD = (
 
 @dataclass(frozen=True, slots=True)
 class Form:
-    """``verb`` names the meaning; ``pattern`` is matched against the words, options for namespaces taken out."""
+    """A command form. ``pattern`` is matched against the command line without its namespace options."""
 
     verb: str
     example: str
@@ -142,22 +142,22 @@ FORMS: tuple[Form, ...] = (
 )
 
 UNTRIED = "untried"
-"""The verb of a command whose effect is known and can't be tried."""
+"""The verb of a recognized command that cannot be simulated."""
 LOOKS = ("list", "status")
-"""Verbs that only show something."""
+"""The verbs of read-only commands."""
 _LONGEST_MENTION = 16
-"""Words of a command in a sentence."""
+"""The maximum number of words in a command that is embedded in a sentence."""
 _ENDS = r"(?=[.,;:)!?。，；：）]*(?:\s|$))"
-"""What follows a command in a sentence."""
+"""A lookahead for the end of a command inside a sentence."""
 _NAMES = ("node", "id", "pod", "dir")
-"""Parts of a command that name something."""
+"""The pattern groups that hold the name of an object."""
 _GENERIC = re.compile(r"pod|name|central|^<\w\w?>$", re.IGNORECASE)
-"""In a placeholder for any pod."""
+"""Text that marks a pod name as a generic placeholder or as ovn-central."""
 
 
 @dataclass(frozen=True, slots=True)
 class Call:
-    """One understood command: its form's verb and the parts that were matched."""
+    """A recognized command, with the verb of its form and the matched groups."""
 
     verb: str
     line: int
@@ -167,37 +167,37 @@ class Call:
     prose: str = ""
     output: tuple[str, ...] = ()
     seen: bool = False
-    """Whether a person types it, who looks at what it prints."""
+    """Whether an operator runs the command manually and reads its output."""
 
     def __getitem__(self, name: str) -> str:
         return self.parts.get(name) or ""
 
     @property
     def listed(self) -> str:
-        """The list of members that the command writes, with commas between the addresses; "" if it writes none."""
+        """The comma-separated member addresses that the command sets, or "" if it sets none."""
         return self["value"].strip("{}").replace("\\,", ",") if self.verb in ("env", "chart") else ""
 
     @property
     def of_any_pod(self) -> bool:
-        """Whether it may be about pods of another application, which has a namespace of its own."""
+        """Whether the command may refer to another application's pods, which can be in a different namespace."""
         shows, names = self.verb == "list", self.verb in ("pod", "unready")
         return (shows or (names and not _GENERIC.search(self["pod"]))) and "ovn" not in self.text
 
 
 @dataclass(frozen=True, slots=True)
 class Unclear:
-    """A line that is not understood, and what was expected in its place."""
+    """An unrecognized or invalid line, with a description of what was expected."""
 
     line: int
     text: str
     expected: str
     fails: str = ""
-    """Why the command is refused, or does harm, when it is typed there: it is understood, and wrong."""
+    """The reason why the command would fail or cause damage, if it is recognized but wrong."""
 
 
 @dataclass(frozen=True, slots=True)
 class Untried:
-    """A command that no step stands for; ``why`` says what is not known about it."""
+    """A command that has no corresponding step. ``why`` explains what is unknown about its effect."""
 
     line: int
     text: str
@@ -208,14 +208,17 @@ Found = Call | Heading | Unclear
 
 
 def places(words: list[str]) -> bool:
-    """Whether a command, wherever it is run, puts a database's file or directory in its place."""
+    """Return whether a command moves or copies a database file or directory into place, on any host."""
     parent, _, name = words[-1].rstrip("/").rpartition("/")
     moves = "mv" in words[:-2] or "cp" in words[:-2]
     return moves and (name in NAMES or (name == "ovn" and parent not in ("", "/root", "/tmp")))
 
 
 def understood(words: list[str], line: int, text: str, prose: str = "") -> Call | str:
-    """The call that one command is, or why it is not understood: what was expected. ``text``: as it is written."""
+    """Parse a command into a :class:`Call`, or return a description of what was expected.
+
+    ``text`` is the command as written in the file.
+    """
     if places(words):
         return Call(UNTRIED, line, text, {"why": GOOD, "node": words[1] if words[0] == "ssh" else ""}, None, prose)
     said, namespace = with_namespace([_PLACEHOLDER.sub(lambda f: f[0].replace(" ", "-"), word) for word in words])
@@ -230,9 +233,9 @@ def understood(words: list[str], line: int, text: str, prose: str = "") -> Call 
 
 
 def spoken(text: str) -> str:
-    """The changing command at the beginning of ``text``, which goes on with other words; "" if there is none.
+    """Return the leading words of ``text`` if they start with a mutating command, or "" otherwise.
 
-    Its parts look like real ones, so that a sentence about a command is not taken for one.
+    The arguments must resemble real names, so that a sentence about a command is not mistaken for one.
     """
     words = text.split()[:_LONGEST_MENTION]
     said = " ".join(plain(bare(words)))
@@ -246,7 +249,7 @@ def spoken(text: str) -> str:
 
 
 def _expected(words: list[str]) -> str:
-    """The form that is nearest: the one that shares most of its first words."""
+    """Describe the expected command, usually with the example that shares the most leading words."""
     if words[:2] == ["kubectl", "exec"] and "--" not in words:
         return "-- before the command in the pod: without it kubectl takes the options behind it for its own"
     if words[:2] == ["kubectl", "label"]:

@@ -1,7 +1,7 @@
-"""Finds out which cluster a runbook is written for, so that a lab like it can be made.
+"""Infer the cluster that a runbook is written for, so that a matching lab can be created.
 
-Names, addresses, server ids, the namespace, the label and the directory are taken from the file. The rest is filled in:
-a member without a name is called by its address, and an unknown id is the leaving node's.
+Names, addresses, server IDs, the namespace, the label and the directory come from the file. A member without a name is
+named after its address. An unknown server ID is assigned to the departing member.
 """
 
 from __future__ import annotations
@@ -22,37 +22,39 @@ from harness.cluster.addresses import is_ip, split_list
 from harness.cluster.spec import ClusterSpec, ServerId
 
 LABELS = ("kube-ovn/role", "node-role.kubernetes.io/control-plane", "node-role.kubernetes.io/master")
-"""Keys of labels that charts of Kube-OVN choose ovn-central's nodes by (MASTER_NODES_LABEL in its values)."""
+"""The label keys by which Kube-OVN's charts select ovn-central nodes (MASTER_NODES_LABEL in the chart values)."""
 USUAL = ClusterSpec()
 _EXAMPLE = dict(zip(replace(USUAL, members=9).addresses(), replace(USUAL, members=9).node_names(), strict=True))
-"""Names by addresses of the documentation's cluster."""
+"""The node names of the example cluster in the Kube-OVN documentation, by address."""
 _NAME = re.compile(r"[a-z0-9]([-.a-z0-9]*[a-z0-9])?")
 _DIRECTORY = re.compile(
     r"(?!/etc/ovn/[^/]*$)(/.*)/ovn[ns]b_db\.db|(?!(?:/var)?/(?:run|log|tmp)/|/etc/ovn$)((?:/.*)?/ovn)"
 )
-"""The databases' directory on a node, in the path of a database or of the directory itself."""
+"""Extracts a node's database directory from the path of a database file or of the directory itself."""
 MOST = 8
 OTHERS = 2
-"""Members beside the node that a procedure is about, where nothing says how many there are."""
+"""The default number of members other than the target node."""
 _ADDRESS = r"(?<![\w.])(?!0\.|127\.|255\.)(?:\d{1,3}\.){3}\d{1,3}(?!\w|\.\d|/\d)"
 _LIST = re.compile(rf"{_ADDRESS}(?:(?:[ \t\\\"'`,、，和]|\band\b|\n[ \t]*(?=[-\"'])-?){{1,24}}{_ADDRESS})+")
-"""As a command, a sentence, an array of bash, Python or YAML has it."""
+"""An address list in a command, a sentence, or a bash, Python or YAML array."""
 _HOST = r"(?<![\w.$/=-])((?=[a-z.-]*[\d-])[a-z][a-z0-9.-]*[a-z0-9])(?![\w-])"
 _PAIRS = (
     re.compile(rf"(?a){_HOST}(?:[^\w\n]{{1,12}}|[ \t]+ansible_host=)(?P<address>{_ADDRESS})"),
     re.compile(rf"(?a)(?P<address>{_ADDRESS})[ \t|(（]{{1,12}}{_HOST}"),
 )
-"""A name beside its address. A host's name has a digit or a dash in it: others can't be told from words."""
+"""A host name next to its address. A name must contain a digit or dash to be distinguishable from other words."""
 _NO_NAME = re.compile(r"(?:kube-)?ov[ns]|kube-system|v\d")
 _NEW, _OLD = r"new|join|add|come|新", r"old|leav|remov|dead|gone|旧|下线"
 
 
 @dataclass(frozen=True, slots=True)
 class ToldNodes:
-    """What a file names outside its commands: in sentences, tables, answers, variables, constants.
+    """The nodes and addresses in a file's text, including prose, tables, output, variables and constants.
 
-    ``nodes``: addresses by name. ``lists``: addresses that stand together, in the file's order. ``alone``: addresses
-    outside any list, each with the words before it.
+    Attributes:
+        nodes: Addresses by node name.
+        lists: The address lists, in file order.
+        alone: The addresses outside any list, each with the text that precedes it.
     """
 
     nodes: dict[str, str]
@@ -76,19 +78,22 @@ class ToldNodes:
 
     @property
     def addresses(self) -> list[str]:
-        """The members' addresses: the first longest list, which is NODE_IPS; without a list, the named nodes'."""
+        """The member addresses: the first longest list (taken as NODE_IPS), or else those of the named nodes."""
         if self.lists:
             return [*max(self.lists, key=len)]
         return [*self.nodes.values()] if len(self.nodes) > 1 else []
 
     def about(self, *, joins: bool, other: str = "") -> str:
-        """The address of the node that joins or leaves; "" if nothing tells. It is not ``other``."""
+        """Return the address of the joining or departing node, or "" if it is unknown. ``other`` is an address to
+        avoid.
+        """
         own, opposite = (_NEW, _OLD) if joins else (_OLD, _NEW)
         alone = {address: words.lower() for address, words in self.alone.items() if address != other}
         called = [at for at, words in alone.items() if re.search(own, words) and not re.search(opposite, words)]
         listed = self.addresses
         differ = [at for at in listed if at != other and any(at not in one for one in self.lists)]
-        network = ".".join([*listed[0].split(".")[:2], ""]) if listed else ""  # a name server is mostly in another one
+        # Ignore other networks, whose addresses are often name servers.
+        network = ".".join([*listed[0].split(".")[:2], ""]) if listed else ""
         unnamed = [at for at in alone if at not in self.nodes.values() and at.startswith(network)]
         if found := [*called, *(unnamed if len(unnamed) == 1 else ()), *differ]:
             return found[0]
@@ -101,10 +106,11 @@ class ToldNodes:
 
 @dataclass(frozen=True, slots=True)
 class WrittenFor:
-    """The cluster of one procedure: ``verb`` and ``line`` name the procedure, ``node`` is the one that it is about.
+    """The cluster that one procedure is written for.
 
-    ``literal``: the file names members by addresses or ids and has no listing that says whose they are, so it fits no
-    other cluster.
+    ``verb`` and ``line`` identify the procedure, and ``node`` is its target. ``literal`` is true if the procedure
+    applies only to this cluster. That holds for a replacement, and for a file that uses addresses or IDs without a
+    listing that maps them to nodes.
     """
 
     verb: str
@@ -113,10 +119,10 @@ class WrittenFor:
     spec: ClusterSpec
     literal: bool
     named: bool = False
-    """Whether the file itself calls that node so."""
+    """Whether the target node's name comes from the file."""
 
     def words(self) -> str:
-        """Who is a member, and what the cluster has of its own."""
+        """Describe the cluster's nodes and its non-default settings."""
         pairs = tuple(zip(self.spec.node_names(), self.spec.addresses(), strict=True))
         named = [address if name == _called(address) else f"{name} {address}" for name, address in pairs]
         own = [self.spec.namespace] * (self.spec.namespace != USUAL.namespace)
@@ -127,10 +133,12 @@ class WrittenFor:
         return "; ".join([members, *([f"others {', '.join(spares)}"] if spares else []), *own])
 
     def moved(self, text: str, spec: ClusterSpec, node: str) -> tuple[str, ClusterSpec]:
-        """The procedure's ``text`` for ``node`` of the cluster ``spec``, and that cluster with the file's server ids.
+        """Rewrite ``text`` for ``node`` in the cluster ``spec``, and return it with ``spec`` using the file's server
+        IDs.
 
-        The other members take each other's places in order. A list that has all of them gets those of ``spec``, and
-        ovn-central as many replicas more. A text that is written for this node of this cluster stays as it is.
+        The other members are mapped in order. A list of all other members is expanded to those of ``spec``, and the
+        ovn-central replica count is adjusted to match. Text that is already written for this node and cluster is
+        returned unchanged.
         """
         shown = {at for at in self.spec.addresses() if re.search(rf"(?<![\w.]){re.escape(at)}\b", text)}
         if spec.nodes and (self.node == node if self.named else shown <= {*spec.addresses()}):
@@ -170,7 +178,7 @@ class WrittenFor:
 
 
 def installation(calls: Sequence[Call]) -> ClusterSpec:
-    """The usual cluster with the namespace, the label and the directory that the commands use."""
+    """Return the default cluster with the namespace, label and directory that the commands use."""
     given = (call.namespace for call in calls if not call.of_any_pod)
     spaces = Counter(namespace for namespace in given if namespace and not is_placeholder(namespace))
     labels = [call for call in calls if call.verb in ("label", "unlabel") and call["key"] in LABELS]
@@ -188,8 +196,11 @@ def installation(calls: Sequence[Call]) -> ClusterSpec:
 
 
 def cluster(section: Section, example: Example, usual: ClusterSpec, text: str, *, first: bool) -> WrittenFor:
-    """The cluster that is there when the procedure ``section`` begins. ``example``: the listings and statuses of the
-    whole file, which is ``text``; they are of the time before its ``first`` procedure."""
+    """Infer the cluster at the start of the procedure ``section``.
+
+    ``text`` is the whole file, and ``example`` holds its listings and statuses. They describe the state before the
+    file's first procedure, and ``first`` is true if ``section`` is that procedure.
+    """
     told = ToldNodes.of(text)
     pairs = {**told.nodes, **example.nodes}
     own, kicked = target(section, example.ids)
@@ -213,7 +224,7 @@ def cluster(section: Section, example: Example, usual: ClusterSpec, text: str, *
     known = list(listed) if listed or shown else told.addresses
     known = [] if kicked and not listed and not told.lists and kicked not in known else known
     if section.verb == "remove" and {*listed} < {*told.addresses} and not {*told.addresses} <= {*example.members}:
-        shown += told.addresses * bool(listed)  # a sentence names more members than any command
+        shown += told.addresses * bool(listed)  # The prose names more members than any command does.
     for one in shown if first or not listed else ():
         known = known if one in known else _in_order(known, one)
     known = [one for one in known if one != comes]
@@ -235,7 +246,7 @@ def cluster(section: Section, example: Example, usual: ClusterSpec, text: str, *
 
 
 def _others(section: Section) -> int:
-    """How many members there are beside the node that a procedure is about."""
+    """Return the number of members other than the target node."""
     scaled = _replicas(section)
     if scaled is None:
         return USUAL.members if section.verb == "add" else OTHERS
@@ -247,7 +258,7 @@ def _addresses(value: str) -> tuple[str, ...]:
 
 
 def _about(section: Section, example: Example) -> str:
-    """The address of the node that the procedure is about, from what changes between its lists; "" if that is open."""
+    """Infer the target node's address from the differences between address lists. Return "" if it is ambiguous."""
     lists = [call for call in section.calls if call.listed]
     central = [_addresses(call.listed) for call in [one for one in lists if one["variable"] != "OVN_DB_IPS"] or lists]
     if not central or not central[-1]:
@@ -267,34 +278,37 @@ def _about(section: Section, example: Example) -> str:
 
 
 def _replicas(section: Section) -> int | None:
-    """How many ovn-central is scaled to at the end."""
+    """Return ovn-central's final replica count, or None if it is not set to a positive number."""
     counts = [call["count"] for call in section.calls if call.verb == "scale" and call["name"] == "ovn-central"]
     return int(counts[-1]) if counts and counts[-1].isdigit() and int(counts[-1]) else None
 
 
 def _members(section: Section, known: Sequence[str], address: str, *, told: bool) -> tuple[list[str], str]:
-    """Who is a member before, in the order of NODE_IPS as far as that is known, and the ``address`` of the node that
-    the procedure is about. ``told``: by lists that are set, so that whoever leaves is not among them."""
+    """Return the initial members, in NODE_IPS order where known, and the target node's address.
+
+    ``told`` is true if ``known`` comes from lists that the procedure sets, which exclude a departing member.
+    """
     found = [one for one in known if section.verb != "add" or one != address]
     if not found or found == [address]:
         others = _others(section) + (section.verb == "recover" and not address)
         found = list(replace(USUAL, members=others).addresses())
-        if address:  # the addresses before it, or after it if there are not enough
+        if address:  # Use the preceding addresses, or the following ones if there are too few.
             at = ipaddress.ip_address(address)
             first = -others if int(at) % 256 > others else 1
             found = [str(at + step) for step in range(first, first + others)]
     if section.verb == "add":
         return found, address or free([*known, *found])
     while told and section.verb == "remove" and len(found) - (address in found) < (_replicas(section) or 0):
-        found = _in_order(found, free([*found, address] if address else found))  # a list that lacks a member
+        found = _in_order(found, free([*found, address] if address else found))  # The list is missing a member.
     if not address and (known or section.verb == "recover") and (not told or section.verb not in ("remove", "replace")):
-        return found, found[0 if section.verb == "recover" else -1]  # the first of NODE_IPS founds the new cluster
+        # The first node of NODE_IPS bootstraps the new cluster.
+        return found, found[0 if section.verb == "recover" else -1]
     address = address or free(found)
     return (found if address in found else _in_order(found, address)), address
 
 
 def _in_order(addresses: Sequence[str], new: str) -> list[str]:
-    """``addresses`` with ``new`` before the first one that is greater, if they are in the order of their numbers."""
+    """Insert ``new`` in numeric order if ``addresses`` is sorted. Otherwise, append it."""
     numbers = [_number(address) for address in addresses]
     if numbers != sorted(numbers):
         return [*addresses, new]
@@ -307,30 +321,33 @@ def _number(address: str) -> tuple[int, int]:
 
 
 def free(taken: Sequence[str]) -> str:
-    """An address that nobody has: the first gap between ``taken``, else the next one."""
+    """Return an unused address: the first single-address gap in ``taken``, or else the next higher address."""
     return next(_free(taken)) if taken else USUAL.addresses()[0]
 
 
 def _free(taken: Sequence[str]) -> Iterator[str]:
-    """Addresses that are not ``taken``: gaps first."""
+    """Yield addresses that are not in ``taken``, starting with single-address gaps."""
     found = sorted({ipaddress.ip_address(address) for address in taken}, key=lambda one: (one.version, int(one)))
     yield from (str(one + 1) for one, after in pairwise(found) if int(after) - int(one) == 2)
     yield from (str(found[-1] + more) for more in count(1))
 
 
 def _called(address: str) -> str:
-    """The name of a node that has none in the file."""
+    """Derive a name from the address of a node that the file does not name."""
     return address.replace(":", "-").strip("-")
 
 
 def _names(
     own: str, named: Sequence[str], address: str, members: Sequence[str], found: dict[str, str]
 ) -> dict[str, str]:
-    """Names by addresses, beginning with ``found``. A node that is named without an address gets the address of a
-    member without a name, in order."""
+    """Extend ``found``, which maps addresses to node names.
+
+    Names without an address are assigned to the unnamed members in order, and then to unused addresses.
+    """
     if own:
         found[address] = own
-    if {*found.values(), *named} <= set(_EXAMPLE.values()):  # it may be the documentation's cluster
+    # This may be the example cluster of the Kube-OVN documentation.
+    if {*found.values(), *named} <= set(_EXAMPLE.values()):
         others = {at: name for at, name in _EXAMPLE.items() if name not in (*found.values(), *named)}
         found = {**{at: others[at] for at in (*members, address) if at in others}, **found}
     unused = [one for one in members if one not in found and one != address]
@@ -343,8 +360,10 @@ def _names(
 
 
 def _ids(section: Section, address: str, members: Sequence[str], example: Example) -> tuple[ServerId, ...]:
-    """The members' server ids, as a status in the file shows them. An id that is kicked and not shown is the leaver's;
-    a second such id is another member's."""
+    """Return the members' server IDs from the statuses in the file.
+
+    A kicked ID that no status shows is assigned to the departing member. Further such IDs go to other members.
+    """
     found: list[ServerId] = []
     for database in DATABASES:
         shown = {at: digits for (of, digits), at in reversed(example.ids.items()) if of is database}
@@ -361,6 +380,6 @@ def _ids(section: Section, address: str, members: Sequence[str], example: Exampl
 
 
 def _kicked(calls: Iterable[Call], database: Database) -> list[str]:
-    """Ids that are kicked from ``database``, each once."""
+    """Return the distinct server IDs that are kicked from ``database``."""
     named = (call["id"].lower() for call in calls if call.verb == "kick" and call["db"] == database.value)
     return [one for one in dict.fromkeys(named) if re.fullmatch(r"[0-9a-f]{1,8}(-[0-9a-f-]{0,27})?", one)]

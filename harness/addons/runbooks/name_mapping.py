@@ -1,7 +1,7 @@
-"""Translates the runbook's names, addresses and ids to those of the cluster at hand.
+"""Map a runbook's names, addresses and server IDs to those of the target cluster.
 
-A page is written for an example: its node becomes the requested node, its other addresses the other members in order,
-and an id the address that the page's own status shows for it.
+A runbook is written for an example cluster. Its target node maps to the requested node, and its other addresses map to
+the other members in order. A server ID maps to the address that the runbook's own status output shows for it.
 """
 
 from __future__ import annotations
@@ -23,9 +23,9 @@ _POD = re.compile(
 SERVER = re.compile(r"([0-9a-f]{4}) \([0-9a-f]{4} at (\S+?:\[?[0-9a-f.:]+\]?:(\d{1,5}))\)")
 _PLACEHOLDER = re.compile(r"<[^<>]*>")
 NEW = re.compile(r"<[^<>]*(?:new|新)[^<>]*>", re.IGNORECASE)
-"""A placeholder for the node that a replacement brings in, or for its address."""
+"""A placeholder for the name or address of the new node in a replacement."""
 _OF = re.compile(r"<\w+@([^<>]+)>")
-"""A pod that a script has looked up, and its node."""
+"""A placeholder for a pod that a script looked up. The group captures the pod's node."""
 
 
 def is_placeholder(text: str) -> bool:
@@ -34,19 +34,19 @@ def is_placeholder(text: str) -> bool:
 
 @dataclass(slots=True)
 class Example:
-    """What the file says about its own cluster: addresses by node, and by the ids in each database's status."""
+    """The example cluster in a file, with addresses by node name and by database and server ID."""
 
     nodes: dict[str, str] = field(default_factory=dict)
     ids: dict[tuple[Database, str], str] = field(default_factory=dict)
     members: list[str] = field(default_factory=list)
     pods: dict[str, str] = field(default_factory=dict)
-    """Nodes of ovn-central's pods, by the pods' names."""
+    """The node of each ovn-central pod, by pod name."""
 
     @classmethod
     def of(cls, calls: Sequence[Call], text: str = "", name: str = "") -> Example:
-        """``text``: the whole file ``name``, whose listings and statuses tell it, wherever they stand.
+        """Build the example from ``calls`` and from the listings and statuses anywhere in ``text``.
 
-        Raises :class:`BadInput` for an address that is none.
+        ``text`` is the content of the file ``name``. Raise :class:`BadInput` for an invalid IP address.
         """
         found = cls()
         for number, line in enumerate(text.splitlines(), 1):
@@ -68,7 +68,7 @@ class Example:
         return found
 
     def filled(self, home: ClusterSpec) -> Example:
-        """A copy with the names and ids that the nodes of ``home`` have where the file tells none."""
+        """Return a copy with missing names and server IDs filled in from ``home``."""
         named = dict(self.nodes)
         named |= {name: address for name, address in home.nodes if address not in self.nodes.values()}
         shown = {(one.database, one.begins[:4]): one.address for one in home.ids}
@@ -81,8 +81,10 @@ class Example:
 
 
 class Unbound(Exception):
-    """A part of a command that can't be translated; the text says what was expected. ``fails``: why the command fails
-    when it is typed there."""
+    """An argument cannot be mapped to the cluster.
+
+    The message describes what was expected. ``fails`` is the reason why the command would fail on that cluster.
+    """
 
     def __init__(self, expected: str, fails: str = "") -> None:
         super().__init__(expected)
@@ -91,7 +93,11 @@ class Unbound(Exception):
 
 @dataclass(frozen=True, slots=True)
 class Binding:
-    """``own`` is the runbook's name for its node ("" for a placeholder), ``own_address`` that node's address there."""
+    """A mapping from a runbook's example cluster to the target cluster.
+
+    ``own`` is the runbook's name for its target node, or "" if it uses a placeholder. ``own_address`` is that node's
+    address in the runbook.
+    """
 
     view: ClusterView
     node: Node
@@ -99,17 +105,16 @@ class Binding:
     own_address: str
     example: Example
     listed: tuple[str, ...]
-    """NODE_IPS of the cluster at hand."""
+    """The NODE_IPS of the target cluster."""
     lab: bool = False
     fits: bool = True
-    """True if the runbook's names may be those of this cluster. Its lists are then taken as they are: no missing member
-    is added."""
+    """Whether the runbook's names may be this cluster's own. If so, lists are used without adding missing members."""
     newcomer: Node | None = None
-    """The node that a replacement brings in; ``new`` is the runbook's name or placeholder for it."""
+    """The new node of a replacement. ``new`` is the runbook's name or placeholder for it."""
     new: str = ""
 
     def name(self, text: str) -> str:
-        """The name of a node, which may be meant by its address."""
+        """Map a node name, address or placeholder to the name of a node in the cluster."""
         if self.newcomer is not None and (text == self.new or NEW.fullmatch(text)):
             return self.newcomer.name
         if is_placeholder(text) or text in (self.own, self.node.name):
@@ -122,20 +127,20 @@ class Binding:
         return node.name
 
     def pod_node(self, text: str) -> str:
-        """The node of an ovn-central pod."""
+        """Return the node of the ovn-central pod that ``text`` refers to."""
         if other := _OF.fullmatch(text):
             return self.name(other[1])
         if is_placeholder(text):
             return self.name(text)
         pod = next((pod for pod in self.view.pods_of("ovn-central") if pod.name == text), None)
         if pod is None or pod.node is None:
-            if self.lab:  # the node that the file's own listing shows, else the procedure's
+            if self.lab:  # Use the node from the file's own listing, or else the target node.
                 return self.name(self.example.pods.get(text, self.node.name))
             raise Unbound(f"an ovn-central pod of the cluster, or <POD>, instead of {text}", f"there is no pod {text}")
         return pod.node
 
     def address(self, text: str) -> str:
-        """One address."""
+        """Map one address or placeholder to an address in the cluster."""
         host = host_of(text)
         if self.newcomer is not None and (NEW.fullmatch(text) or host == self.example.nodes.get(self.new)):
             return self.newcomer.address
@@ -149,8 +154,7 @@ class Binding:
         raise Unbound(f"an address of the cluster instead of {text}")
 
     def addresses(self, value: str, joins: bool) -> tuple[str, ...]:
-        """A list of addresses. If it has all other members of the example, it becomes the list of all members of the
-        cluster."""
+        """Map an address list. A list of all other example members becomes a list of all other cluster members."""
         items = split_list(value)
         if any(is_placeholder(item) for item in items):
             others = self._others()[1]
@@ -173,7 +177,7 @@ class Binding:
         return tuple(bound)
 
     def server(self, database: Database, text: str) -> str:
-        """The address of the server that ``kick`` names."""
+        """Return the address of the server that a ``kick`` argument refers to."""
         other = Database.SB if database is Database.NB else Database.NB
         if text.endswith((f":{other.raft_port}", f"#{other}>")):
             raise Unbound(f"an id from the status of {database}, not of {other}", f"{database} has no such server")
@@ -194,11 +198,11 @@ class Binding:
 
     @property
     def _literal(self) -> bool:
-        """Whether the file is written for the cluster at hand."""
+        """Whether the file is written for the target cluster itself."""
         return self.fits and self.own in ("", self.node.name) and self.own_address in ("", self.node.address)
 
     def _others(self) -> tuple[list[str], tuple[str, ...]]:
-        """(the example's other members, the cluster's), in order."""
+        """Return the non-target members of the example and of the cluster, each in order."""
         moving = self.own_address, self.example.nodes.get(self.new)
         theirs = [address for address in self.example.members if address not in moving]
         return theirs, tuple(address for address in self.listed if address != self.node.address)

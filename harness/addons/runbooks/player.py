@@ -1,7 +1,7 @@
-"""Plays a page or a script at the operator's prompt of a simulated cluster.
+"""Interpret a runbook or script in the operator's shell of a simulated cluster.
 
-It adds what a person does: fills in placeholders, goes to the machine that the page names, looks at a status until the
-server that was kicked is gone, and after a fault stops at a command that fails.
+The interpreter also models the operator, who fills in placeholders and logs in to the machines that the runbook names.
+The operator polls the status until a kicked server is gone, and stops at a failing command after a fault.
 """
 
 from __future__ import annotations
@@ -25,27 +25,30 @@ from harness.cluster import CENTRAL, Database
 from harness.cluster.addresses import host_of
 
 READS = 15
-"""Cluster seconds that somebody who types a page's commands takes for each answer."""
+"""The time that an operator takes to read each command's output, in cluster seconds."""
 PATIENCE = 120.0
-"""Cluster seconds for which that person waits for a member that does not answer."""
+"""The time that the operator waits for an unresponsive member, in cluster seconds."""
 LARGEST = 20_000
-"""Characters of what a script prints that are kept, the last ones."""
+"""The number of trailing bytes of a script's output to keep."""
 _SHELL = r"(?:/bin/|/usr/bin/)?(?:ba)?sh(?: -[il]+)*"
 _OPENS = re.compile(rf"kubectl exec (\S+)(?: --)? {_SHELL}|(?:docker|podman|nerdctl|c(?:ric)?tl|ctr) .* {_SHELL}")
 _HOLE = re.compile(f"{OPEN}([^{CLOSE}]*){CLOSE}")
 _FILLED = ("kubectl", "helm", "grep", "awk", "sed", "cd", *ON_NODES, "ovs-appctl", "ovn-appctl")
-"""Programs that get values for their placeholders. All others hand them on."""
+"""Programs whose placeholder arguments are substituted. Other programs pass them through."""
 
 
 def hands_on(shell: Shell) -> bool:
-    """Whether what the running command prints is piped to something that makes commands of it."""
+    """Return whether the current command is in a pipeline that turns output into further commands."""
     pipes = (grammar.source(one.node) for one in shell.frames if one.node.type == "pipeline")
     return any(re.search(r"\| *(?:xargs|while|(?:ba)?sh)\b", pipe) for pipe in pipes)
 
 
 class Player(Prompt):
-    """``text`` is the whole file ``name``, and ``texts`` the files beside it. ``node`` is what placeholders mean. With
-    ``page`` somebody types it."""
+    """The interpreter for the file ``name``, whose content is ``text``.
+
+    ``texts`` holds the files that it calls. Placeholders refer to ``node``. ``page`` is true for a runbook that an
+    operator runs manually.
+    """
 
     def __init__(
         self, changes: Changes, name: str, text: str, texts: Mapping[str, str], node: str, *, page: bool
@@ -58,25 +61,30 @@ class Player(Prompt):
         self.printed, self.terminal = bytearray(), Input()
         self.streams = Streams(self._print, self._print, self.terminal)
         self.places: list[tuple[str, bool]] = [("", False)]
-        """The machines that the page names, then each machine or pod (True) on which a shell was opened."""
+        """A stack of (location, is pod): the machines that the runbook names, then each shell that was opened."""
         self._kicked, self._alone, self._faults = "", False, len(self.cluster.fired())
         self._gave_up = 0
-        """The exit code of the command at which the person has stopped."""
+        """The exit code of the command at which the operator stopped, or 0."""
         self.shell.name, self.line = self.file, 1
         self.pace, self.lenient = float(READS), False
-        """``lenient``: a script may have placeholders too, and a look that only a real program can take is left out."""
+        """If ``lenient`` is set, scripts may also have placeholders, and unsupported read-only commands are skipped."""
         self.passed = 0
-        """Where a lenient play has gone on although the script stops before its first change, as one does that asks
-        its operator, or is for a broken cluster."""
+        """The line at which lenient mode continued although the script exited before its first change.
+
+        Scripts do that if they ask for confirmation or expect a broken cluster.
+        """
         self._looked = set[str]()
-        """The databases whose status the person has seen."""
+        """The databases whose status the operator has seen."""
 
     def _print(self, said: bytes) -> None:
         self.printed += said
         del self.printed[:-LARGEST]
 
     def play(self, parts: Sequence[Typed | Heading], arguments: Sequence[str] = ()) -> int:
-        """The exit code. A page has none unless the person has stopped: a last look that finds nothing is no error."""
+        """Run ``parts`` and return the exit code.
+
+        A runbook fails only if the operator stopped, because a final check that finds nothing is not an error.
+        """
         fills = self.lenient and not self.page
         self.shell.parameters = [self.value(one[1:-1]) if fills and one[:1] == "<" else one for one in arguments]
         return finish(self.shell.whole(self._all(parts), self.streams))
@@ -106,7 +114,7 @@ class Player(Prompt):
         return hidden(text) if self.page or self.lenient else text
 
     def missing(self, shell: Shell, name: str) -> str:
-        """On a page, a variable that is set nowhere and names something of the cluster is a placeholder."""
+        """Return the value of an unset variable. In a runbook, a variable for a cluster object is a placeholder."""
         if self.lenient and name in KNOWN:
             return KNOWN[name]
         return self.placeholder(name) if self.page or self.lenient else super().missing(shell, name)
@@ -129,7 +137,7 @@ class Player(Prompt):
             self.line = next((one.line for one in shell.frames if one.file == self.file and one.line), 1)
         raise error
 
-    # -- where it is typed --
+    # Tracking where commands run.
 
     def _arrive(self, folder: str) -> None:
         (place, is_pod), spec = self.places[-1], self.cluster.spec
@@ -148,11 +156,11 @@ class Player(Prompt):
         return super().shell_in(namespace, self._filled(["ssh" if is_node else "exec", name])[1])
 
     def _goes(self, call: Call) -> bool:
-        """Whether the command only opens a shell for the lines that follow on a page, or ends one."""
+        """Handle a runbook command that only opens or closes a shell, and return whether ``call`` was one."""
         words, is_typed = [call.name, *call.words], call.streams.read is self.terminal and not self._alone
         opened = _OPENS.fullmatch(" ".join(plain(words)))
         if self.places[-1][1] and (call.name in self.clients or self.cluster.spec.directory in " ".join(words)):
-            self.places.pop()  # that can't run in a container, so the writer has left it
+            self.places.pop()  # This command cannot run in a container, so the author must have left it.
         if is_typed and opened:
             self.places.append((opened[1] or f"{OPEN}POD{CLOSE}", True))
         elif is_typed and call.name == "ssh" and not host_of_ssh(call.words)[1]:
@@ -164,15 +172,16 @@ class Player(Prompt):
         self._arrive(HOME)
         return True
 
-    # -- commands --
+    # Running commands.
 
     async def call(self, call: Call, program: Program | None) -> int:
         if self._gave_up:
-            raise Ended(self._gave_up)  # also where only a subshell has ended
+            raise Ended(self._gave_up)  # Raise again, because the previous exception may have ended only a subshell.
         words = [call.name, *call.words]
         words = bare(words) if program is None else words
         if self.page and words[:1] == ["kubectl"] and {"get", "logs"} & {*words} and "--" not in words:
-            words = [word for word in words if word not in ("-w", "--watch", "-f", "--follow")]  # ended after a look
+            # The operator would interrupt these after reading the output.
+            words = [word for word in words if word not in ("-w", "--watch", "-f", "--follow")]
         if words != [call.name, *call.words]:
             return await call.shell.call(words or [":"], call.streams, functions=False)
         if self.page and not call.shell.place and self._goes(call):
@@ -198,15 +207,17 @@ class Player(Prompt):
         else:
             code = await super().call(call, program)
         if self.page and code and self.printed.endswith(b"No route to host\n"):
-            raise Ended(code)  # nobody types on if the machine that has the files does not answer
+            raise Ended(code)  # The operator stops if the machine that holds the files is unreachable.
         if call.name in (*self.clients, *ON_NODES) and self.page and not self._alone:
             await self.look_again(call, program, code)
         return code
 
     async def look_again(self, call: Call, program: Program | None, code: int) -> None:
-        """After a kick, a person looks at the status until the server is gone. After a fault, the person stops if the
-        server stays, if both statuses before the first kick show that another member does not answer, and at a command
-        that fails, unless the page says what follows then."""
+        """Model the operator's reaction to a command. After a kick, poll the status until the server is gone.
+
+        After a fault, stop if the kicked server remains, or if both statuses before the first kick show another member
+        as unresponsive. Also stop at a failing command, unless the runbook handles the failure.
+        """
         text = " ".join(call.words) * (call.name == "kubectl")
         if re.search(r"\bkick ", text):
             self._kicked = call.words[-1]
@@ -226,13 +237,13 @@ class Player(Prompt):
             self._gave_up = code
 
     def _all_answer(self) -> bool:
-        """Whether each member that is to stay has both its servers in the cluster."""
+        """Return whether every remaining node is an active member of both databases."""
         view = self.cluster.view()
         stay = {node.name for node in view.labelled()} - {self.node}
         return all(stay <= {name for name, status in view.statuses(db) if status.is_member} for db in Database)
 
     def _filled(self, words: list[str]) -> list[str]:
-        """With values for placeholders, and with the lab's pods for those that the file names."""
+        """Return ``words`` with placeholders substituted, and the file's pod names replaced by the lab's."""
         found = list(words)
         for at, word in enumerate(words):
             before = " ".join(plain(words[:at]))
@@ -248,7 +259,7 @@ class Player(Prompt):
         return next((pod.name for pod in self.cluster.kube.pods_of(CENTRAL) if pod.node == node), "none")
 
     def value(self, name: str, before: str = "") -> str:
-        """What the placeholder ``name`` means behind the words ``before``."""
+        """Return the value of the placeholder ``name``, given the command text ``before`` it."""
         spec, view = self.cluster.spec, self.cluster.view()
         spares = spec.node_names()[spec.members :]
         node = spares[0] if spares and self.node not in spares and NEW.fullmatch(shown(f"<{name}>")) else self.node

@@ -1,7 +1,7 @@
-"""Makes steps of runbooks, by playing them: Markdown pages, pages copied from a browser, and shell scripts.
+"""Convert runbooks to steps by interpreting them. The input is Markdown, text from a browser or a shell script.
 
-``README.md`` says what is understood. Nothing is skipped silently: a line that is not understood is kept with
-what was expected, and a procedure with such a line can't be run.
+``README.md`` lists the supported input. No line is skipped silently. An unrecognized line is recorded with what was
+expected, and a procedure that contains one cannot be run.
 """
 
 from __future__ import annotations
@@ -51,17 +51,17 @@ __all__ = [
 ]
 
 AIMLESS = "nothing tells what it is for"
-"""Why a file without a kick, a label or a restart is refused: only a run can tell what it does."""
+"""The reason for rejecting a file without a kick, label or restart. Only a run can show what it does."""
 MOST_OTHERS = 20
-"""Nodes beside the members that the lab of a play has."""
+"""The maximum number of non-member nodes in the interpreter's lab."""
 _USUAL = ClusterSpec(spares=1)
 _OPEN = re.compile(r"<(?!POD@)[^<>]*>")
-"""A placeholder that the file itself has."""
+"""A placeholder from the file itself, rather than one that the tracer inserted for a pod."""
 
 
 @dataclass(frozen=True, slots=True)
 class Written:
-    """A step as somebody wrote it: ``line`` and ``text`` in the file."""
+    """A step with its source ``line`` and ``text``."""
 
     step: Step
     line: int
@@ -70,7 +70,7 @@ class Written:
 
 @dataclass(frozen=True, slots=True)
 class Runbook:
-    """One procedure of the file ``name``: ``verb`` and ``node`` say what it is for."""
+    """One procedure from the file ``name``, which applies ``verb`` to ``node``."""
 
     name: str
     verb: str
@@ -78,42 +78,42 @@ class Runbook:
     node: Node
     steps: tuple[Written, ...]
     unclear: tuple[Unclear, ...]
-    """Lines that are not understood, or that fail when they are typed."""
+    """The lines that are not understood or would fail."""
     exported: Plan | None = None
-    """The plan that ``ovnswap plan -o md`` wrote here, if it was that."""
+    """The exported plan, if ``ovnswap plan`` wrote this file."""
     wrong_for_bash: tuple[int, str] | None = None
-    """(line, in words) of what makes bash misread a script as it is saved."""
+    """The line and description of an encoding or line ending problem that would break bash."""
     untried: tuple[Untried, ...] = ()
-    """What is understood and can't be tried."""
+    """The recognized commands that cannot be simulated."""
     newcomer: Node | None = None
-    """The node that a replacement brings in; ``node`` leaves."""
+    """The new node of a replacement. ``node`` is the old one."""
     changes: int = 0
-    """How many changes a program made, if only a run has judged it."""
+    """The number of changes that a program made, if it was evaluated only by running it."""
     fits: bool = False
-    """Whether it can be run on this cluster as it stands."""
+    """Whether the runbook can run on this cluster unmodified."""
     way: str = "played"
 
     @property
     def ends(self) -> int:
-        """The first line that can't be tried; 0 if all can. Later lines depend on it."""
+        """The first line that cannot be simulated, or 0 if there is none. Later lines depend on its effect."""
         return min((one.line for one in self.stops), default=0)
 
     @property
     def stops(self) -> tuple[Untried, ...]:
-        """What can't be tried, and what goes wrong when it is typed."""
+        """The commands that cannot be simulated or would fail."""
         return (*self.untried, *(Untried(one.line, one.text, one.fails) for one in self.unclear if one.fails))
 
     def plan(self) -> Plan:
-        """The plan. Raises :class:`BadInput` if a line is not understood, or fails when it is typed."""
+        """Return the procedure as a plan. Raise :class:`BadInput` if a line is not understood or would fail."""
         if self.unclear:
             raise _not_understood(self.name, self.unclear)
         return self.beginning()
 
     def beginning(self) -> Plan:
-        """The part before the line where the runbook :attr:`ends`. A kick just before that is left out, because it is
-        not known what follows it.
+        """Return a plan of the steps before the line :attr:`ends`.
 
-        Raises :class:`BadInput` if any line is not understood.
+        A kick directly before that line is omitted, because what follows it is unknown. Raise :class:`BadInput` if any
+        line is not understood.
         """
         unknown = [one for one in self.unclear if not one.fails]
         if unknown:
@@ -133,13 +133,14 @@ class Runbook:
 def read(
     data: bytes, name: str, view: ClusterView, node: str = "", *, lab: bool = False, verb: str = ""
 ) -> tuple[Runbook, ...]:
-    """The procedures of a file, bound to the cluster in ``view``; ``node`` is the one that they are about here.
-    ``verb``: the user's ``--verb``, which says whether a removal and an addition are one replacement.
+    """Parse the procedures of a file and bind them to the cluster in ``view``.
 
-    In a ``lab`` nobody has the ids and names of the file's own cluster: there they are those of the nodes that have the
-    same parts.
+    Raise :class:`BadInput` if the file is not a runbook or its target node cannot be determined.
 
-    Raises :class:`BadInput` for what is no runbook at all, and if nothing says which node it is about.
+    Args:
+        node: The target node in this cluster.
+        lab: Whether the cluster is a lab. The file's names and IDs then map to the nodes with the same roles.
+        verb: The ``--verb`` option, which decides whether a removal and an addition form one replacement.
     """
     text = source_file.decode(data, name)
     saved = plan_export.read(text, view)
@@ -155,7 +156,7 @@ def read(
         if as_it_is(name, text) and tools.reaches_cluster(re.sub(r"(?m)^\s*#.*$", "", text)):
             seen = tag(f"{name} is a program, and can't be read", ReadFailure.OPAQUE_PROGRAM)
             raise BadInput(seen, todo=as_it_is(name, text).removeprefix("; or "))
-        if unclear and tools.reaches_cluster(text):  # the play has ended before it came to them
+        if unclear and tools.reaches_cluster(text):  # The interpreter stopped before it reached the cluster commands.
             raise _not_understood(name, unclear)
         what = "has no commands of kubectl or OVN" if typed else "has no commands"
         todo = "name a page or a script with commands; docs/runbooks.md has what is understood"
@@ -177,9 +178,10 @@ def read(
         named = {*mentioned(re.sub(r"[^\w.:]", " ", text))} & {*(home.spec.addresses() if home else ())}
         there = {(one.name, one.address) for one in view.nodes}
         fits = named <= {at for _, at in there} and there >= example.nodes.items() and own in ("", about.name)
-        fits &= not (lab and named) or len(view.labelled()) == home.spec.members  # else the file is an example
+        # If the sizes differ, the file's cluster is only an example.
+        fits &= not (lab and named) or len(view.labelled()) == home.spec.members
         played = section
-        if looks:  # what it types depends on the cluster's answers
+        if looks:  # The commands depend on the cluster's responses.
             spec, at = (
                 (like(view, f"{text} {about.name}"), about.name) if fits or home is None else (home.spec, home.node)
             )
@@ -188,7 +190,8 @@ def read(
             example = Example.of(played.calls, _plain(text, name), name)
             example = example if fits else example.filled(spec)
         kicked = target(played, example.ids)[1]
-        kicked = about.address if looks and fits and kicked and kicked not in text else kicked  # looked up here
+        # The script looked up this address at run time.
+        kicked = about.address if looks and fits and kicked and kicked not in text else kicked
         book = _book(name, replace(played, line=section.line), example, view, about, kicked, home if lab else None)
         is_whole = not source_file.is_shell(text, name) or not any(_OPEN.search(str(one.parts)) for one in played.calls)
         books.append(replace(book, fits=fits and is_whole and not procedures[1:]))
@@ -197,9 +200,9 @@ def read(
 
 
 def outline(data: bytes, name: str, label: str, verb: str = "") -> list[tuple[str, int]]:
-    """(remove or add, line) of each procedure of a file, whatever cluster it is for; [] if nothing tells.
+    """Return (verb, line) for each procedure in a file, independent of any cluster. Return [] if none is identified.
 
-    ``label``: ovn-central's, its key. Raises :class:`BadInput` for what is no text.
+    ``label`` is the key of ovn-central's node label. Raise :class:`BadInput` if the file is not text.
     """
     text = source_file.decode(data, name)
     if plan_export.read(text, None) is not None:
@@ -208,17 +211,17 @@ def outline(data: bytes, name: str, label: str, verb: str = "") -> list[tuple[st
 
 
 def written_for(data: bytes, name: str, verb: str = "") -> list[WrittenFor]:
-    """For each procedure of a file the cluster that it is written for; [] for what names no procedure, and for what
-    ``ovnswap plan`` wrote, which is about nodes of its own.
+    """Return the cluster that each procedure in a file is written for.
 
-    Raises :class:`BadInput` for what is no text.
+    Return [] if the file has no procedure, or is an exported plan, which defines its own nodes. Raise :class:`BadInput`
+    if the file is not text.
     """
     text = source_file.decode(data, name)
     return [] if plan_export.read(text, None) is not None else [*_survey(text, name, verb)[1]]
 
 
 def only(data: bytes, name: str, verb: str) -> bytes:
-    """A page with nothing but its procedure ``verb``, each line where it was."""
+    """Return only the procedure ``verb`` of a runbook, preserving its line numbers."""
     lines, starts = data.splitlines(keepends=True), [(one.line, one.verb) for one in written_for(data, name, verb)]
     for (begins, found), (ends, _) in pairwise([*starts, (len(lines) + 1, "")]):
         if found == verb:
@@ -227,7 +230,7 @@ def only(data: bytes, name: str, verb: str) -> bytes:
 
 
 def calls(parts: Sequence[Typed | Heading], shell: bool) -> list[Found]:
-    """What these parts of a file type on the usual cluster, with their headings, and what is not understood."""
+    """Dry-run ``parts`` on the default cluster, and return the commands, headings and unrecognized lines."""
     from harness.addons.runbooks.tracer import Text, listen
 
     whole = "\n".join(part.text for part in parts)
@@ -235,8 +238,10 @@ def calls(parts: Sequence[Typed | Heading], shell: bool) -> list[Found]:
 
 
 def like(view: ClusterView, text: str) -> ClusterSpec:
-    """A healthy cluster with the names, addresses and ids of ``view``: its members, and other nodes, first those that
-    ``text`` names."""
+    """Return a healthy cluster with the names, addresses and server IDs of ``view``.
+
+    It has all members and up to :data:`MOST_OTHERS` other nodes, preferring those that ``text`` mentions.
+    """
     listed = split_list(lookup.central(view).env.get("NODE_IPS", ""))
     members = [node for address in listed if (node := view.node_at(address))] or [*view.labelled()]
     words = {*re.findall(r"[\w.-]+", text)}
@@ -254,7 +259,7 @@ def like(view: ClusterView, text: str) -> ClusterSpec:
 def _heard(
     text: str, name: str, spec: ClusterSpec, node: str, *, dry: bool, down: bool = True
 ) -> tuple[list[Found], bool]:
-    from harness.addons.runbooks.tracer import Text, listen  # loads the simulator
+    from harness.addons.runbooks.tracer import Text, listen  # Imported lazily, because it loads the simulator.
 
     if plan_export.is_script(text):
         seen = f"{name} is a script that `ovnswap plan` wrote, to be pasted step by step"
@@ -262,7 +267,7 @@ def _heard(
     script = script_in(text, name)
     text, shell = script or text, bool(script) or source_file.is_shell(text, name)
     if name.endswith((".yml", ".yaml")):
-        text = re.sub(r"(?m)^\s*#.*$", "", text)  # on a page it may be a prompt
+        text = re.sub(r"(?m)^\s*#.*$", "", text)  # Remove comments, because the runbook parser may treat # as a prompt.
     if not script and source_file.command_of(Path(name), text)[:1] in (["python3"], ["make"]):
         return [], False
     beside = source_file.called(Path(name), text)[1] if shell and Path(name).is_file() else {}
@@ -273,14 +278,17 @@ def _heard(
 
 @lru_cache(maxsize=16)
 def _survey(text: str, name: str, verb: str) -> tuple[list[Found], list[WrittenFor], bool]:
-    """What a file types, the cluster of each of its procedures, and whether it uses the cluster's answers. Then it is
-    played again, on the cluster that it has named so far."""
+    """Return a file's commands, the cluster of each procedure, and whether the file uses the cluster's responses.
+
+    If it does, it is interpreted up to three times, each time on the cluster inferred so far.
+    """
     spec, node = _USUAL, _USUAL.node_names()[2]
     for _ in range(3):
         heard, looks = _heard(text, name, spec, node, dry=True, down=False)
         ours = [re.escape(one) for one in (*spec.node_names(), *spec.addresses()) if one not in text]
         ours += [f"^{count}$" for count in range(1, 10) if not re.search(rf"(?:=|replicas\W+)[\"']?{count}\b", text)]
-        lab = re.compile(rf"(?<![\w.-])(?:{'|'.join(ours) or '$^'})(?![\w.-])")  # the lab has told these, not the file
+        # These values came from the lab, not from the file.
+        lab = re.compile(rf"(?<![\w.-])(?:{'|'.join(ours) or '$^'})(?![\w.-])")
         found = [
             replace(one, parts={key: "<node>" if lab.search(part) else part for key, part in one.parts.items()})
             if looks and isinstance(one, Call)
@@ -298,20 +306,20 @@ def _survey(text: str, name: str, verb: str) -> tuple[list[Found], list[WrittenF
 
 
 def _named(spec: ClusterSpec) -> ClusterSpec:
-    """The same cluster with its nodes written out."""
+    """Return ``spec`` with its node names and addresses listed explicitly."""
     return replace(spec, nodes=tuple(zip(spec.node_names(), spec.addresses(), strict=True)))
 
 
 def _plain(text: str, name: str) -> str:
-    """A file's text without HTML, whose tags stand between the words of listings."""
+    """Return a file's text without HTML tags, which would separate the columns of listings."""
     return text if source_file.is_shell(text, name) else "\n".join(line for _, line in markup.plain(text))
 
 
 def saved(data: bytes, name: str) -> tuple[Plan, tuple[int, ...]] | None:
-    """The plan that ``ovnswap plan -o md`` wrote into a file, of whatever cluster it was, and the line of each step;
-    None for any other runbook.
+    """Return the exported plan in a file and the line of each step, or None for any other runbook.
 
-    Raises :class:`BadInput` for what is no text, and for a section that is not as it was written.
+    The plan is not checked against a cluster. Raise :class:`BadInput` if the file is not text or has an edit that is
+    not understood.
     """
     found = plan_export.read(source_file.decode(data, name), None)
     if found is None:
@@ -330,14 +338,14 @@ def _not_understood(name: str, unclear: Sequence[Unclear]) -> BadInput:
 
 
 def as_it_is(name: str, text: str = "") -> str:
-    """How the program ``name`` is tried without being read, to be added to advice; "" for what is none."""
+    """Return a suffix for an error's fix that suggests running ``name`` in a sandbox, or "" if it is not a program."""
     data = text and name.endswith((".yml", ".yaml")) and not re.search(r"(?m)^\s*(?:- +)?hosts:", text)
     runs = source_file.command_of(Path(name), text) and not data
     return f"; or run it in a sandbox: ovnswap gate {name}" if runs else ""
 
 
 def _aimless(name: str, commands: Sequence[Call], unclear: Sequence[Unclear]) -> BadInput:
-    """The error for a file without a kick or a label, which does not say what it is for."""
+    """Return the error for a file whose purpose is unknown because it neither kicks nor labels a node."""
     if not unclear and all(call.verb in (*LOOKS, "backup", "sleep") for call in commands):
         seen = tag(f"{name} is no runbook: it only looks, or makes copies", ReadFailure.NO_CHANGING_COMMANDS)
         return source_file.NotARunbook(
@@ -364,8 +372,11 @@ def _aimless(name: str, commands: Sequence[Call], unclear: Sequence[Unclear]) ->
 def _book(
     name: str, section: Section, told: Example, view: ClusterView, about: Node, kicked: str, home: WrittenFor | None
 ) -> Runbook:
-    """``told``: what the file says of its cluster; ``kicked``: the address that leaves there; ``home``: that
-    cluster, where ``view`` is of a lab."""
+    """Bind one procedure to the cluster in ``view``.
+
+    ``told`` is the file's example cluster, and ``kicked`` is the departing address in it. ``home`` is the inferred
+    cluster, and is set only if ``view`` is a lab.
+    """
     example = told.filled(home.spec) if home is not None and home.spec.nodes else told
     own = target(section, example.ids)[0]
     address = example.nodes.get(own) or kicked
@@ -376,7 +387,8 @@ def _book(
     named = view.node(own)
     lists = [split_list(call.listed) for call in section.calls if call.listed and call["variable"] != "OVN_DB_IPS"]
     if not address and section.verb == "add" and lists:
-        # That of the cluster at hand, the one that is waited for, or the last of NODE_IPS, where a newcomer belongs.
+        # Prefer the node's address in this cluster, then the awaited address, then the last of NODE_IPS, where a new
+        # node belongs.
         awaited = [call["id"] for call in section.calls if call.verb == "joined"]
         last = [] if all(map(view.node_at, lists[-1])) else lists[-1][-1:]
         address = next(
@@ -395,13 +407,14 @@ def _book(
     binding = Binding(view, about, own, address, example, listed, home is not None, fits, newcomer, section.newcomer)
     steps, unbound, untried = bind(section, binding)
     written = tuple(Written(step, call.line, call.text) for step, call in steps)
-    wrong = sorted(dict.fromkeys((*section.unclear, *unbound)), key=lambda one: one.line)  # a loop has each twice
+    # Deduplicate, because a loop repeats its lines.
+    wrong = sorted(dict.fromkeys((*section.unclear, *unbound)), key=lambda one: one.line)
     stops = tuple(dict.fromkeys(untried))
     return Runbook(name, section.verb, section.line, about, written, tuple(wrong), untried=stops, newcomer=newcomer)
 
 
 def _about(name: str, section: Section, own: str, view: ClusterView, *, lab: bool) -> Node:
-    """The node that the file calls ``own``; in a ``lab`` where that has another part, a node that has its part."""
+    """Return the node named ``own``. In a ``lab``, substitute a node with the right role if necessary."""
     about, fitting = view.node(own), [n for n in view.nodes if (n in view.labelled()) is not (section.verb == "add")]
     if lab and fitting and about not in fitting:
         return fitting[0 if section.verb in ("add", "recover") else -1]

@@ -1,5 +1,4 @@
-"""Splits a file into its procedures, and finds out what each is for: by the label that is set or removed, the kicks,
-and the lists of addresses."""
+"""Split a file into procedures, and identify each from its label changes, kicks and address lists."""
 
 from __future__ import annotations
 
@@ -15,9 +14,13 @@ from harness.cluster import CENTRAL
 
 @dataclass(frozen=True, slots=True)
 class Section:
-    """``verb``: remove, add, replace, repair (a member comes back with a new file), or recover (databases are built
-    anew from a copy). ``line`` is that of its heading, or of its first command. ``newcomer``: the node that a
-    replacement labels, as the file has it."""
+    """One procedure of a file.
+
+    Attributes:
+        verb: remove, add, replace, repair (a member rejoins with a new file) or recover (rebuild from a copy).
+        line: The line of the heading, or of the first command.
+        newcomer: The node that a replacement labels, as written in the file.
+    """
 
     verb: str
     line: int
@@ -33,17 +36,18 @@ _REPLACES = re.compile(r"replac|swap|更换|替换|迁移", re.IGNORECASE)
 
 
 def sections(parts: Sequence[Found], label: str, asked: str = "") -> list[Section]:
-    """The file's procedures in order; [] if no command tells what it is for. ``label``: the key of ovn-central's.
+    """Return the file's procedures in order, or [] if no command identifies one.
 
-    A removal and an addition of another node are one replacement, unless each has a chapter and a NODE_IPS of its own
-    and no heading speaks of a replacement. ``asked``, the user's ``--verb``, may say otherwise.
+    ``label`` is the key of ovn-central's node label. A removal and an addition of another node form one replacement.
+    They stay separate if each sets its own NODE_IPS and the file has headings, none of which mentions a replacement.
+    ``asked`` (the ``--verb`` option) overrides this.
     """
     marks = [
         (at, "recover" if part["why"] == GOOD else _DIRECTIONS[part.verb])
         for at, part in enumerate(parts)
         if isinstance(part, Call) and (part["why"] == GOOD or (part.verb in _DIRECTIONS and part["key"] in ("", label)))
     ]
-    for at, part in enumerate(() if marks else parts):  # servers end, and come back with their files
+    for at, part in enumerate(() if marks else parts):  # Servers restart and keep their files.
         if isinstance(part, Call) and (part.verb == "pod" or (part.verb, part["name"] or part["app"]) in _RESTARTS):
             marks.append((at, "repair"))
     if not marks:
@@ -51,7 +55,8 @@ def sections(parts: Sequence[Found], label: str, asked: str = "") -> list[Sectio
     starts = [0]
     for (before, verb), (at, other) in pairwise(marks):
         if verb != other:
-            # The next procedure begins at the last chapter's heading, else the last heading, else its first command.
+            # The next procedure starts at the last chapter heading, or else the last heading, or else its first
+            # command.
             heads = [one for one in range(before + 1, at) if isinstance(parts[one], Heading)]
             starts.append([at, *heads, *(one for one in heads if isinstance(parts[one + 1], Heading))][-1])
     found = []
@@ -60,7 +65,7 @@ def sections(parts: Sequence[Found], label: str, asked: str = "") -> list[Sectio
         verb = next(verb for at, verb in marks if start <= at < end)
         verbs = {call.verb for call in calls if call["variable"] != "OVN_DB_IPS"}
         if verb == "remove" and verbs & {"pod", "restart"} and not verbs & _FOR_GOOD:
-            verb = "repair"  # the server that is kicked is only to join anew
+            verb = "repair"  # The server is kicked only so that it can rejoin.
         unclear = tuple(part for part in parts[start:end] if isinstance(part, Unclear))
         found.append(Section(verb, parts[start].line, calls, unclear))
     if {one.verb for one in found} != {"remove", "add"} or asked in ("remove", "add"):

@@ -1,4 +1,4 @@
-"""Turns commands into steps for the cluster at hand."""
+"""Convert recognized commands to steps for the target cluster."""
 
 from __future__ import annotations
 
@@ -21,14 +21,15 @@ _EVERY_MEMBER = re.compile(
     r"\b(?:answer|vote|alive|healthy|up|caught)|(?:每|各|所有)[^。]{0,12}(?:正常|存活|在线)",
     re.IGNORECASE,
 )
-"""Words that tell a reader to look at each member in a status."""
+"""Phrases that tell the operator to check every member in a status."""
 _UNITS = {"": 1, "s": 1, "m": 60, "h": 3600}
 
 
 def bind(section: Section, binding: Binding) -> tuple[list[tuple[Step, Call]], list[Unclear], list[Untried]]:
-    """Each step with its command, the commands that can't be translated, and those that can't be tried.
+    """Return the (step, command) pairs, the untranslatable commands and the commands that cannot be simulated.
 
-    A person looks at the status after a kick until the server is gone. A script that prints a status checks nothing.
+    An operator is assumed to poll the status after a kick until the server is gone. A script that only prints a status
+    does not count as checking it.
     """
     found: list[tuple[Step, Call]] = []
     unclear: list[Unclear] = []
@@ -56,22 +57,22 @@ def bind(section: Section, binding: Binding) -> tuple[list[tuple[Step, Call]], l
 
 
 class Unplaced(Exception):
-    """Files are taken away on a machine that nothing names."""
+    """A command removes files, but the runbook does not say on which machine."""
 
 
 class _Reader:
-    """Remembers what has been kicked, or has left."""
+    """Converts one procedure's commands to steps, and tracks the servers that were kicked or have left."""
 
     def __init__(self, section: Section, binding: Binding) -> None:
         self._section, self._binding = section, binding
         self._kicked: dict[Database, str] = {}
         self._prose = ""
         self._healthy: set[Database] = set()
-        """Databases of which every member was looked at."""
+        """The databases for which every member was checked."""
         self._kicks = any(call.verb in ("kick", "leave") for call in section.calls)
 
     def step(self, call: Call) -> Step:
-        """Raises :class:`Unbound` for what has no meaning in the cluster at hand."""
+        """Convert a command to a step. Raise :class:`Unbound` if it cannot be mapped to the cluster."""
         binding = self._binding
         match call.verb:
             case "status" | "answers" | "healthy" | "gone" | "joined":
@@ -109,7 +110,8 @@ class _Reader:
         self._prose = call.prose or self._prose
         below = next((one.prose for one in self._section.calls if one.line > call.line), "")
         servers = SERVER.finditer(" ".join([*call.output, below])) if self._kicks else ()
-        answered = len({one[1] for one in servers if int(one[3]) == database.raft_port}) > 1  # not the leaver alone
+        # The output shows more than just the departing member.
+        answered = len({one[1] for one in servers if int(one[3]) == database.raft_port}) > 1
         if verb == "healthy" or (call.seen and not self._kicked and (answered or _EVERY_MEMBER.search(self._prose))):
             self._healthy.add(database)
             if len(self._healthy) == len(Database):
@@ -124,7 +126,7 @@ class _Reader:
         return made.ShowStatus(database) if self._kicks or not call.seen else made.CheckStatus(database)
 
     def _remove(self, call: Call) -> Step:
-        """Raises :class:`Unplaced`."""
+        """Convert a file or directory removal to a step. Raise :class:`Unplaced` if its machine is unknown."""
         directory, file = self._binding.view.directory, call["file"]
         known = ("", DATABASES_AT if call["pod"] else directory) if file else (directory, f"{directory}/")
         if call["dir"] not in known and not is_placeholder(call["dir"]):
@@ -138,7 +140,7 @@ class _Reader:
         return (made.CheckDirectory if call.seen and looks else made.RemoveDirectory)(node, directory)
 
     def _at(self, name: str) -> tuple[str, str]:
-        """A node's name and address."""
+        """Return a node's name and address."""
         node = self._binding.view.node(name)
         assert node is not None, "the binding gives nodes of the cluster"
         return node.name, node.address
@@ -150,7 +152,7 @@ class _Reader:
             return made.DeletePods(call["app"])
         joins = self._section.verb == "add"
         if call.verb == "chart":
-            if re.search(r"(?<!\\),", call["value"]) and call["value"][0] != "{":  # helm, pkg/strvals/parser.go
+            if re.search(r"(?<!\\),", call["value"]) and call["value"][0] != "{":  # See pkg/strvals/parser.go in Helm.
                 why = "helm takes what follows a comma for the next key, and ends with: key has no value"
                 raise Unbound("a backslash before each comma, in quotes: --set 'MASTER_NODES=A\\,B'", why)
             return made.UpgradeChart(self._binding.addresses(call.listed, joins) if call.listed else ())
@@ -178,7 +180,7 @@ class _Reader:
         return made.ResumeRollout(name)
 
     def _count(self, text: str) -> int:
-        """Replicas: as many as the list has addresses here, if that is what the runbook says there."""
+        """Map a replica count. If it is the length of a NODE_IPS list in the runbook, use the mapped length."""
         lists = [call["value"] for call in self._section.calls if call.verb == "env" and call["name"] == CENTRAL]
         joins = self._section.verb == "add"
         ours = len(self._binding.addresses(lists[0], joins)) if lists else None
@@ -193,9 +195,9 @@ class _Reader:
 
 
 def target(section: Section, ids: dict[tuple[Database, str], str]) -> tuple[str, str]:
-    """(name, address) of the node that a procedure is about, as the file has them; "" for what it does not say."""
+    """Return the target node's name and address as written in the file. Each is "" if the file does not give it."""
     labelled = [call["node"] for call in section.calls if call.verb in ("label", "unlabel")]
-    if section.verb == "recover":  # the node that gets the copy
+    if section.verb == "recover":  # The target is the node that receives the copy.
         labelled = [call["node"] for call in section.calls if call["why"] == GOOD]
     names = labelled or [call["node"] for call in section.calls if call.verb in ("drain", "forget", "rmfile", "rm")]
     name = next((name for name in names if name not in ("", section.newcomer) and not is_placeholder(name)), "")

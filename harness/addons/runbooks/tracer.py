@@ -1,8 +1,8 @@
-"""Plays a runbook to hear what it types: the commands from which lint takes its steps.
+"""Interpret a runbook and record its commands, from which lint derives the steps.
 
-Such a play goes on behind a failure, and leaves a loop that waits in vain. A *dry* play changes nothing and takes no
-time. It tells which cluster a file names, and whether a script looks: a script that types on although its kick had no
-effect, or although a member is down, does not.
+Tracing continues after a failure, and breaks out of loops that would wait forever. A dry run changes nothing and takes
+no cluster time. It shows which cluster a file refers to, and whether a script checks its results. A script does not
+check them if it continues after an ineffective kick or while a member is down.
 """
 
 from __future__ import annotations
@@ -39,19 +39,21 @@ from harness.util.quoting import MACHINE
 from harness.util.tagged_text import tag
 
 MOST = 1000
-"""Commands of a runbook: a long page has fifty."""
+"""The maximum number of commands to record. A long runbook has about 50."""
 AGAIN, WAITS, LONGEST = 3, 300.0, 7200.0
-"""A loop is left when it has typed the same so often, and for so many cluster seconds; and when a play is ended."""
+"""A loop is abandoned after ``AGAIN`` identical commands and ``WAITS`` cluster seconds. A trace ends after ``LONGEST``
+cluster seconds.
+"""
 NOTICED = 60.0
-"""Cluster seconds after which Kubernetes and raft know that a member is down."""
+"""The time for Kubernetes and Raft to detect that a member is down, in cluster seconds."""
 _ACTS = ("kubectl", "helm", "sleep", *ON_NODES, "ln", "tar", "gzip", "tee", "chmod", "chown", "find", "sed")
-"""Programs of the player that may change something."""
+"""The interpreter's programs that may change something."""
 _NODE_NAME = re.compile(r"(?:^| |nodeName=)(?!ov[ns]|kube-(?:ovn$|system))([a-z][a-z.]*[\d-][\w.-]*)(?= |,|$)")
 _HARMLESS = re.compile(
     r"/(?:tmp|var/(?:tmp|log|lock|backups?)|root|home|usr/local|etc/cni|mnt|backups?)/.+"
     r"|(?!(?:ovn(?:[ns]b_db\.\w+)?|\.+)$)[\w.-]+"
 )
-"""Paths at which no server keeps its databases."""
+"""Paths that never hold a server's databases."""
 
 
 class _TooManyCommands(Endless):
@@ -59,7 +61,7 @@ class _TooManyCommands(Endless):
 
 
 class Text(NamedTuple):
-    """What is played: the file ``name`` with its ``parts``, and the files ``beside`` it."""
+    """The input of a trace: the file ``name``, its ``parts``, and the files that it calls (``beside``)."""
 
     name: str
     whole: str
@@ -70,8 +72,13 @@ class Text(NamedTuple):
 
 @dataclass(slots=True)
 class Heard:
-    """``key`` tells it from other commands, in any play. ``tested``: the script goes on by its exit code; ``held``: the
-    script ended there, or typed it again and again."""
+    """A recorded command, heading or unrecognized line.
+
+    Attributes:
+        key: Identifies the command across different traces.
+        tested: Whether the script branches on the command's exit code.
+        held: Whether the script exited at this command or kept repeating it.
+    """
 
     found: Found
     key: tuple[object, ...] = ()
@@ -83,7 +90,10 @@ class Heard:
 
 
 class Listener(Player):
-    """``heard``: in order. ``looks``: the script has used an answer, so it may type other commands elsewhere."""
+    """An interpreter that records commands in ``heard``, in order.
+
+    ``looks`` is true if the script used a response, so it may run different commands on another cluster.
+    """
 
     def __init__(self, changes: Changes, text: Text, node: str, *, dry: bool) -> None:
         super().__init__(changes, text.name, text.whole, text.beside, node, page=text.page)
@@ -91,13 +101,13 @@ class Listener(Player):
         self.times.until, self.times.patience = self.cluster.now() + LONGEST, WAITS
         self._part, self._muted, self._kicks, self._changed = Typed(1, ""), False, 0, False
         self._since: dict[tuple[object, ...], Heard] = {}
-        """What was heard since the last new change."""
+        """The commands recorded since the last new change."""
         self._last: Heard | None = None
         self._ids: dict[str, str] = {}
         self._picked = ""
-        """The node or address that a filter last took from an answer."""
+        """The node name or address that a filter most recently selected from a response."""
         spec = self.cluster.spec
-        for name in spec.node_names():  # any node may have old files, and any release saved headers
+        for name in spec.node_names():  # Any node may have old files, and any release may have saved headers.
             for file in NAMES:
                 Tree.write(self.containers.nodes.files(name), f"{spec.directory}/{file}", b"")
 
@@ -108,7 +118,7 @@ class Listener(Player):
         return KNOWN.get(name) or self.placeholder(name)
 
     async def look_again(self, call: console.Call, program: Program | None, code: int) -> None:
-        """Nobody does: the steps of a page say that."""
+        """Do nothing, because the runbook's steps already represent the operator's checks."""
 
     async def type(self, part: Typed | Heading) -> None:
         if isinstance(part, Heading):
@@ -130,7 +140,8 @@ class Listener(Player):
             acts = any(not isinstance(one, Call) or one.verb not in LOOKS for one in made)
             self.heard[mark:] = [Heard(Unclear(part.line, part.text, part.aside))] * acts
         elif self.page and made[1:] and first == part.text and all(isinstance(one, Unclear) for one in made):
-            self.heard[mark:] = [Heard(replace(made[0], text=first))]  # a line in another language
+            # The line is not shell code, so report it only once.
+            self.heard[mark:] = [Heard(replace(made[0], text=first))]
 
     def fail(self, shell: Shell, error: Exception) -> int:
         if isinstance(error, Ended):
@@ -149,7 +160,7 @@ class Listener(Player):
         return 2
 
     def _where(self, shell: Shell) -> tuple[int, str]:
-        """The innermost line of the file itself that does not only hand its arguments on, and what stands there."""
+        """Return the number and text of the current line in the main file, skipping wrappers that forward arguments."""
         frames = [one for one in shell.frames if one.file == self.file and one.line]
         own = frames[:1] + [one for one in frames[1:] if one.node.type == "command"]
         frame = next((one for one in own if not re.search(r"\$\{?[@*]", grammar.source(one.node))), own and own[-1])
@@ -161,7 +172,10 @@ class Listener(Player):
             self.heard.append(Heard(Unclear(line, text.partition("\n")[0], expected)))
 
     def shell_in(self, namespace: str, name: str) -> tuple[str, Shell]:
-        """A node or pod that the lab lacks is one of another cluster, or a mistake that the steps will show."""
+        """Open a shell, substituting the target node or its pod for one that the lab does not have.
+
+        Such a name belongs to another cluster, or is a mistake that the steps will reveal.
+        """
         if namespace != SHELLS_OF_NODES:
             is_pod = name.removeprefix("pod/") in self.cluster.kube.pods or name.startswith(("deploy", CENTRAL))
             return super().shell_in(self.cluster.spec.namespace, name if is_pod else self._pod_on(self.node))
@@ -180,11 +194,13 @@ class Listener(Player):
                 self._last.found = replace(last, parts={**last.parts, "id": addresses[0]})
         if call.name == "cd" and call.words:
             shell.files.make_folder(self._filled(["cd", call.words[-1]])[1])
-        if call.name == "read" and call.streams.read is self.terminal:  # the operator agrees, or names something
+        # Simulate the operator, who confirms or enters a name.
+        if call.name == "read" and call.streams.read is self.terminal:
             is_asked = re.search(r"(?i)node|host|pod|addr|(?:\b|_)i[pd]$", "".join(call.words[-1:]))
             agrees = "yes" if re.search(r"= ['\"]?yes", self.text) else "y"
             self.terminal.left = hidden(f"<{call.words[-1]}>\n" if is_asked else f"{agrees}\n").encode()
-        if [call.name, *call.words[:3]] == ["ip", "addr", "show", "to"]:  # the right machine, as our own plans ask
+        # Pass the check that exported plans use to verify the machine.
+        if [call.name, *call.words[:3]] == ["ip", "addr", "show", "to"]:
             return await shell.call(["echo", "eth0"], call.streams)
         is_file = program is None and "/" in call.name and shell.files.is_file(call.name)
         acts = call.name in _ACTS or call.name not in self.shell.programs
@@ -211,7 +227,7 @@ class Listener(Player):
             self._muted = False
 
     def _typed(self, call: console.Call) -> list[list[str]]:
-        """The command as it would be typed at the operator's prompt: one for each machine, and each path that goes."""
+        """Normalize a command to its form at the operator's prompt, with one command per machine and removed path."""
         words, files = [shown(word) for word in (call.name, *call.words)], call.shell.files
         if call.name in ("kubectl", "helm", "sleep"):
             return [words]
@@ -224,7 +240,8 @@ class Listener(Player):
             places = [["kubectl", "exec", one, "--"] if in_pod else ["ssh", one] for one in names]
         control = next((at for at, word in enumerate(words) if word.endswith("-appctl")), None)
         if control is not None and "cluster/" in " ".join(words) and places[0][:1] != ["kubectl"]:
-            hosts = [place[1] if place and "cluster/leave" in words else "<>" for place in places]  # else any server
+            # Only cluster/leave depends on which server receives the command.
+            hosts = [place[1] if place and "cluster/leave" in words else "<>" for place in places]
             pods = dict.fromkeys("<POD>" if host[0] == "<" else f"<POD@{host}>" for host in hosts)
             return [["kubectl", "exec", pod, "--", "ovs-appctl", *words[control + 1 :]] for pod in pods]
         paths = [word for word in self._filled([call.name, *call.words])[1:] if word[:1] != "-"]
@@ -243,7 +260,7 @@ class Listener(Player):
         return [[*place, *one] for place in places for one in kept]
 
     def _each(self, words: list[str]) -> list[list[str]]:
-        """A command for each object, with the lab's own ids and pods as any cluster has them."""
+        """Split a command into one per object, and replace the lab's server IDs and pod names with portable forms."""
         view, text = self.cluster.kube, " ".join(plain(words))
         if words[0] != "kubectl":
             return [words]
@@ -261,11 +278,12 @@ class Listener(Player):
         words = [re.sub(r"[\w-]+$", lambda name: names.get(name[0], name[0]), word) for word in words if word]
         lacks = re.search(r"( kick(?: OVN_\w+)?| delete pod)$", text.strip())
         if lacks and self.times.frozen and self._picked:
-            words.append(f"<POD@{self._picked}>" if "pod" in lacks[1] else self._picked)  # a lab without that node
+            # The lookup was empty because the lab does not have that node.
+            words.append(f"<POD@{self._picked}>" if "pod" in lacks[1] else self._picked)
         return each_target(words)
 
     def _hear(self, call: console.Call, words: list[str], *, quiet: bool = False) -> bool:
-        """Note one command, unless it was just typed; returns whether it changes something."""
+        """Record a command unless a loop repeats it. Return whether it changes the cluster."""
         shell, (line, text) = call.shell, self._where(call.shell)
         found = commands.understood(words, line, text, self._part.prose)
         verb = "list" if quiet else found.verb if isinstance(found, Call) else ""
@@ -296,7 +314,7 @@ class Listener(Player):
 
 
 def _play(text: Text, spec: ClusterSpec, node: str, *, dry: bool, down: str = "") -> tuple[list[Heard], bool]:
-    """What is heard, and whether the script looks. Each branch of its ``case "$1"`` is played."""
+    """Trace the file, including each branch of ``case "$1"``. Return the records and whether it uses responses."""
     with closing(executors.create("sim", spec)) as cluster:
         assert isinstance(cluster, SimulatedExecutor), "it is of the backend sim"
         prepare(cluster, 30.0)
@@ -315,9 +333,10 @@ def _play(text: Text, spec: ClusterSpec, node: str, *, dry: bool, down: str = ""
 
 
 def branches(text: str) -> list[tuple[int, list[str]]]:
-    """The arguments with which a script is played, placeholders for nodes, and the line of their branch, if any."""
+    """Return (line, arguments) for each branch of a script, with node placeholders. Without branches, line is 0."""
     functions = r"^(?:function +)?(?!main\b)[\w-]+ *\(\) *\{(?:[^\n]*\}[ \t]*$|.*?^\})"
-    outside = re.sub(rf"(?ms){functions}|'[^'\n]*'|\\\$|^ *#[^\n]*", "", text)  # there $1 is not the script's
+    # In functions, single quotes and comments, $1 is not the script's argument.
+    outside = re.sub(rf"(?ms){functions}|'[^'\n]*'|\\\$|^ *#[^\n]*", "", text)
     count = max(map(int, re.findall(r"\$\{?([1-9])", outside)), default=int('in "$@"' in outside))
     names = {int(at): name for name, at in re.findall(r"(\w+)=\"?\$\{?([1-9])", outside)}
     given = [f"<{names.get(at, 'node' if at == 1 or 'case' in outside else 'new')}>" for at in range(1, count + 1)]
@@ -328,10 +347,10 @@ def branches(text: str) -> list[tuple[int, list[str]]]:
 
 
 def listen(text: Text, spec: ClusterSpec, node: str, *, dry: bool, down: bool = True) -> tuple[list[Found], bool]:
-    """What the file types on the cluster ``spec``, about ``node``, and whether that depends on the cluster's answers.
+    """Return the commands that the file runs for ``node`` on ``spec``, and whether they depend on responses.
 
-    Each status is called by what the script makes of it: it waits until a server is ``gone`` or has ``joined``, or it
-    stops unless all members are ``healthy``, or unless one ``answers``.
+    Each status command gets a verb according to its use. The script may wait until a server is ``gone`` or has
+    ``joined``. It may also stop unless all members are ``healthy``, or unless one ``answers``.
     """
     heard, looks = _play(text, spec, node, dry=True)
     held = {one.key for one in heard if one.held or one.times > 1}

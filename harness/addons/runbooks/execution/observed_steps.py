@@ -1,4 +1,4 @@
-"""What a program has done to the cluster, as the steps of a runbook: lint's rules hold for any language then."""
+"""Convert a program's observed cluster changes to runbook steps, so that lint rules apply to any language."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ _KICK = re.compile(r"cluster/kick\W+(OVN_\w+)\W+([^\s'\"]+)")
 
 
 class Effects:
-    """Compares the cluster before and after each change. ``made``: (number of the change, step)."""
+    """Compares the cluster before and after each change. ``made`` holds the resulting (change number, step) pairs."""
 
     def __init__(self, cluster: SimulatedExecutor) -> None:
         self.made: list[tuple[int, Step]] = []
@@ -40,7 +40,7 @@ class Effects:
 
 
 def kicks(asked: Asked, view: ClusterView) -> Iterator[steps.Kick]:
-    """The servers of ``view`` that a command kicks."""
+    """Yield a step for each server in ``view`` that the request kicks."""
     for schema, named in _KICK.findall(asked.what):
         for database in (one for one in DATABASES if one.schema == schema):
             servers = (one for _, status in view.statuses(database) for one in status.servers)

@@ -1,4 +1,4 @@
-"""What is run in a sandbox: a program or a page's commands, the files that it calls, and the cluster that they name."""
+"""The program or runbook to execute, the files that it uses, and the cluster that it is written for."""
 
 from __future__ import annotations
 
@@ -24,22 +24,25 @@ from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput
 
 _HERE = re.compile(r"\b(kubectl|ssh|helm)\b")
-"""Programs that the lab's nodes do not have: what is typed with them on a node works here, too."""
+"""Programs that the lab's nodes lack. Commands that use them run locally instead of on the node."""
 _BY_PATH = re.compile(
     rf"(?<![\w./}}!-])(?:/usr(?:/local)?|/snap)?/s?bin/(kubectl|helm|ssh|{'|'.join(OUTSIDE)})(?![\w.-])"
 )
-"""The path of a program that the lab has its own of."""
+"""The absolute path of a program that the lab replaces with its own version."""
 _NODE = re.compile(
     r"(?:^ssh (?:\S+@)?|\b(?:label|get|delete|annotate|taint|describe|patch) (?:nodes?|no)[ /]|nodeName=|/nodes/"
     r"|\b(?:drain|cordon|uncordon) )([a-z0-9][a-z0-9.-]*)(?: '?[\w./-]+?(-|=\S*)'?(?= |$))?"
 )
-"""A node in what was typed or asked for, and whether a label is taken from it or given to it."""
+"""A node name in a command or API request, and the suffix that shows whether a label is removed or added."""
 
 
 @dataclass(frozen=True, slots=True)
 class Program:
-    """``command`` runs the file ``path``. ``texts``: what it calls, by name below ``root``, and under "" its own text
-    as it is run. ``shown``: the files and directories that it sees."""
+    """A file that is ready to run with ``command``.
+
+    ``texts`` maps the paths of called files, relative to ``root``, to their content. The key "" holds the program's own
+    executable text. ``shown`` lists the files and directories that are visible to the program.
+    """
 
     path: Path
     root: Path
@@ -47,24 +50,28 @@ class Program:
     texts: dict[str, str]
     shown: dict[str, Path]
     here: str
-    """The node on which it is typed."""
+    """The node on which the commands run."""
     numbers: Sequence[int] = ()
-    """Of a page: its line for each line of the script."""
+    """For a runbook, the source line number of each line of the generated script."""
     anew: bool = False
-    """Whether it is a page that builds the databases anew."""
+    """Whether this is a runbook that rebuilds the databases."""
     page: str = ""
-    """The text of a page."""
+    """The runbook's text, or "" for a program."""
 
     @classmethod
     def of(
         cls, path: Path, spec: ClusterSpec, arguments: Sequence[str] = (), data: bytes = b"", node: str = ""
     ) -> Program:
-        """``data``: what counts of the file, if not all. ``node``: the one that it is played for; the tasks of a
-        playbook are then typed as a page is. Raises :class:`BadInput` for a page without commands."""
+        """Prepare the file ``path`` for execution. Raise :class:`BadInput` for a runbook without commands.
+
+        ``data`` replaces the file's content if given. ``node`` is the target node. If it is set, a playbook's tasks are
+        interpreted like the commands of a runbook.
+        """
         content, members = data.decode(errors="replace") or read(path), spec.node_names()[: spec.members]
         command, here, numbers, anew = command_of(path, content), node or members[0], list[int](), False
         if node and command[:1] == ["ansible-playbook"]:
-            command, content = [], re.sub(r"(?m)^[ \t]*#.*$", "", content)  # on a page it may be a prompt
+            # Remove comments, because the runbook parser may treat # as a prompt.
+            command, content = [], re.sub(r"(?m)^[ \t]*#.*$", "", content)
         content = script_in(content, path.name) or content
         page = "" if command else content.replace("\r\n", "\n")
         if not command:
@@ -82,7 +89,7 @@ class Program:
         return cls(path, root, [*command, *arguments], {"": content, **texts}, shown, here, numbers, anew, page)
 
     def played(self) -> tuple[Program, list[Typed]]:
-        """The program as the player gets it, with the lines of a page where they are, and its parts."""
+        """Return the program and its parts for the interpreter, with a runbook's original line numbers preserved."""
         if not self.page:
             return self, [Typed(1, moved(self.texts[""], self.shown))]
         parts = [one for one in markdown_page.parts(self.page) if isinstance(one, Typed) and not one.aside]
@@ -92,8 +99,11 @@ class Program:
         return replace(self, command=command, texts={**self.texts, "": script}, numbers=()), parts
 
     def mounts(self, folder: Path) -> list[str]:
-        """bubblewrap's options that show it in /script. ``folder`` gets copies in which the paths of kubectl and of the
-        called files, such as /opt/ovn/restart.sh, are those of the sandbox."""
+        """Return the bubblewrap options that mount the program at /script.
+
+        Copies are written to ``folder``. In them, the paths of kubectl and of called files such as /opt/ovn/restart.sh
+        are rewritten for the sandbox.
+        """
         found = [word for name, one in self.shown.items() for word in ("--ro-bind", str(one), f"/script/{name}")]
         for number, (name, text) in enumerate(self.texts.items()):
             inside = moved(_BY_PATH.sub(r"/lab/programs/\1", text), self.shown)
@@ -104,8 +114,11 @@ class Program:
         return [*found, "--chdir", "/script"]
 
     def placed(self, asked: Asked) -> Asked:
-        """``asked`` with the one line that asked for it, and the name of its text: not a line of a function that only
-        hands its arguments on. Where nobody has told the line, it is the one that has most of the words."""
+        """Return ``asked`` with the single file and line that issued it.
+
+        Avoid lines in wrapper functions that only forward their arguments. If no line was reported, choose the line
+        that shares the most words with the request.
+        """
         told = list[tuple[bool, int, str, int]]()
         for line, file in zip(asked.lines, asked.files or [""] * len(asked.lines), strict=False):
             main = not file or file == self.command[1]
@@ -118,7 +131,7 @@ class Program:
         verbs = words & {"kick", "backup", "status", "env", "ssh", "helm"} or {asked.by.rpartition(" ")[2]}
         best = (False, 0, 0, 0, "")
         for name, text in self.texts.items():
-            values = dict(re.findall(r"(?m)^(\w+) *[:?]?= *(.*)$", text))  # a Makefile's variables
+            values = dict(re.findall(r"(?m)^(\w+) *[:?]?= *(.*)$", text))  # Makefile variables.
             for at, written in enumerate(text.splitlines(), 1):
                 filled = re.sub(r"\$[({](\w+)[)}]", lambda one: values.get(one[1], ""), written.partition("#")[0])  # noqa: B023
                 said = set(re.findall(r"[\w.-]{2,}", filled))
@@ -128,16 +141,16 @@ class Program:
         return replace(asked, lines=(-best[3],) if best[1] else (), files=(best[4],))
 
     def for_people(self, asked: Asked) -> Asked:
-        """The result of :meth:`placed` with the line of the page, and with the file's path as people would type it."""
+        """Convert a result of :meth:`placed` for display, using the runbook's line number and the file's real path."""
         lines = tuple(self.numbers[at - 1] for at in asked.lines) if self.numbers and not asked.file else asked.lines
         return replace(asked, lines=lines, files=(asked.file and str(self.root / asked.file),))
 
 
 def script_of_page(content: str, name: str, node: str, members: Sequence[str]) -> tuple[str, list[int]]:
-    """What a page says to type, as one script, and the page's line for each of its lines. Raises :class:`BadInput` if
-    that is nothing.
+    """Convert a runbook's commands to one script, and return it with the source line number of each script line.
 
-    Files of databases are those of the nodes that the words above a command name, or of ``node``.
+    Database file paths refer to the nodes named in the text above a command, or else to ``node``. Raise
+    :class:`BadInput` if the runbook has no commands.
     """
     typed = [one for one in markdown_page.parts(content) if isinstance(one, Typed) and not one.aside]
     if not typed:
@@ -150,16 +163,18 @@ def script_of_page(content: str, name: str, node: str, members: Sequence[str]) -
             text = f"ssh {shlex.quote(one.host)} {shlex.quote(one.text)}"
         found.append((one.line, f"export OVNSWAP_LAB_HERE={shlex.quote(one.host or where)}; sleep {READS}"))
         found += [(one.line + at * (not on_node), line) for at, line in enumerate(text.split("\n"))]
-    found.append((0, "builtin exit 0"))  # a last look that finds nothing is no error of the page
+    found.append((0, "builtin exit 0"))  # A final check that finds nothing must not fail the runbook.
     return "\n".join(line for _, line in found) + "\n", [number for number, _ in found]
 
 
 def home_of(
     path: Path, spec: ClusterSpec, arguments: Sequence[str] = (), typed: Sequence[str] = (), verb: str = ""
 ) -> ClusterSpec:
-    """The cluster that the program or page ``path`` is written for, with its names, addresses and ids; ``spec`` for one
-    that names none, and where it is somebody's cluster already. ``arguments`` may name them, too, and what the program
-    has ``typed`` in earlier runs. ``verb``: the one procedure of a page that is typed."""
+    """Infer the cluster that the file ``path`` is written for, including names, addresses and server IDs.
+
+    Return ``spec`` if it already has nodes or the file names none. Names can also come from ``arguments`` and from the
+    commands of earlier runs (``typed``). ``verb`` selects one procedure of a runbook.
+    """
     if spec.nodes:
         return spec
     content, homes = read(path), list[runbook.WrittenFor]()
@@ -175,7 +190,7 @@ def home_of(
             text = re.sub(rf"\$(?:{number}\b|\{{{number}\b[^}}]*\}})", word.replace("\\", ""), text)
         hosts = "\n".join(one for name, one in others.items() if INVENTORY.match(name))
         typed = [*typed, *(f"ssh {name}" for name in re.findall(r"(?m)^\s*([a-z][a-z.-]*\d[\w.-]*):?(?: |$)", hosts))]
-        with suppress(BadInput):  # a program need not be understood to be run
+        with suppress(BadInput):  # A program can be run even if it cannot be parsed.
             if not typed and command[0] in ("bash", "sh", "ansible-playbook"):
                 homes = runbook.written_for(played.encode(), "a.yml" if command[0].startswith("a") else "a.sh")
     usual = bool(command) or not homes
@@ -192,7 +207,7 @@ def home_of(
         and not first.ids
         and asked >= {*first.nodes}
     ):
-        return spec  # it has all that the program names, and its size or one that was chosen
+        return spec  # spec has everything that the program names, and its size matches or was chosen explicitly.
     nodes = dict(zip(first.addresses(), first.node_names(), strict=True))
     for one in homes[1:]:
         if one.named and one.node not in nodes.values():
@@ -203,7 +218,7 @@ def home_of(
 
 
 def hides_nodes(path: Path, home: ClusterSpec) -> bool:
-    """Whether ``path`` may name nodes in variables, and ``home`` has nodes that it does not name."""
+    """Return whether ``path`` may hold node names in variables while ``home`` has nodes that it does not name."""
     content = read(path)
     if not command_of(path, content) and runbook.written_for(content.encode(), path.name):
         return False
@@ -215,7 +230,7 @@ def hides_nodes(path: Path, home: ClusterSpec) -> bool:
 
 
 def named_nodes(typed: Sequence[str]) -> dict[str, str]:
-    """The nodes that these commands and requests name, each with "-" or "=" if a label is taken or given."""
+    """Map the nodes in commands and requests to "-" if a role label is removed, "=" if one is added, or else ""."""
     found: dict[str, str] = {}
     for one in (one for text in typed for one in _NODE.finditer(text) if not is_ip(one[1])):
         found[one[1]] = found.get(one[1]) or ((one[2] or "")[:1] if "role" in one[0] else "")
@@ -223,9 +238,12 @@ def named_nodes(typed: Sequence[str]) -> dict[str, str]:
 
 
 def _outline(text: str, typed: Sequence[str]) -> str:
-    """A script that says of its cluster what the program ``text`` does: its nodes with their parts, its last number of
-    replicas, and its text as a here-document, for the addresses."""
-    joined = re.sub(r"""(["']),\s*\1""", " ", text)  # a command as a list of words
+    """Generate a shell script from which the cluster of the program ``text`` can be inferred.
+
+    It contains the nodes with their roles and the last replica count. The original text is appended as a here-document
+    to provide the addresses.
+    """
+    joined = re.sub(r"""(["']),\s*\1""", " ", text)  # Join commands that are written as argument lists.
     nodes = named_nodes([*typed, *re.findall(r"""\bkubectl [^"'\n]*""", joined)])
     lines = list[str]()
     for sign, pattern in (("-", r"\bkick\b|kube-ovn/role-"), ("=", r"label.*kube-ovn/role=|kube-ovn/role\W+ master")):

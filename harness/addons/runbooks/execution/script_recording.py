@@ -1,4 +1,4 @@
-"""Builds the recording of a script's run for the HTML report.
+"""Build the recording of a script's run for the HTML report.
 
 The lab only records what the servers did. This module adds the script's commands, the failures and the verdict.
 """

@@ -1,4 +1,4 @@
-"""One run of a script as it is, on a fresh lab, with what goes wrong meanwhile: played, or else in a sandbox."""
+"""Run an unmodified script once on a new lab with injected faults, in the interpreter or in a sandbox."""
 
 from __future__ import annotations
 
@@ -57,67 +57,67 @@ if TYPE_CHECKING:
     from harness.addons.lab.server.app import ApiServer
 
 AGE = 300.0
-"""Cluster seconds that the cluster has run when the script begins: each hour would cost a third of a second."""
+"""The cluster's age when the script starts, in cluster seconds. Each simulated hour costs about 0.3 s."""
 LONGEST = 3600.0
-"""Cluster seconds after which a script is ended."""
+"""The time limit for a script, in cluster seconds."""
 ENDED_AFTER = 900.0
-"""Seconds of ours after which it is ended: only one that never waits comes so far, or a machine that is very busy."""
+"""The wall-clock limit in seconds. Only a script that never waits, or an overloaded machine, reaches it."""
 MOMENT = 2.0
-"""Cluster seconds after a change at which a fault comes "during" it."""
+"""The delay between a change and a fault that is injected "during" it, in cluster seconds."""
 NOTICED = 60.0
-"""Cluster seconds after which Kubernetes knows what a fault has done: a node is given up after 40."""
+"""The time for Kubernetes to detect a fault, in cluster seconds. A node is considered lost after 40 s."""
 INSTALL = {
     "ansible-playbook": "python3 -m venv ansible && ansible/bin/pip install ansible kubernetes; "
     "PATH=$PATH:$PWD/ansible/bin",
     "make": "apt-get install make",
 }
 SHORT = 300.0
-"""Cluster seconds after which a run is ended that is only made to see what its first changes are."""
+"""The time limit for a run that only needs to observe the first changes, in cluster seconds."""
 TAKES = 1.0
-"""Cluster seconds that a server needs at least to end."""
+"""The minimum time that a server takes to stop, in cluster seconds."""
 GROUPS = ("masters", "master", "control_plane", "kube_control_plane", "kube_master", "ovn_central")
-"""The groups of the lab's Ansible inventory that have every member."""
+"""The groups in the lab's Ansible inventory that contain all members."""
 RECOVERS = 300.0
-"""Cluster seconds in which pods may become Ready again when a fault is over."""
+"""The time allowed for pods to become Ready after a fault ends, in cluster seconds."""
 PLAYED, SANDBOX = "played", "run in a sandbox"
-"""The two ways in which a script is run."""
+"""The two execution methods: the built-in interpreter and the sandbox."""
 
 
 @dataclass(frozen=True, slots=True)
 class Ran:
-    """``code``: the script's exit code, None if it was ended. ``changes`` are what it changed, in order."""
+    """The result of one run. ``code`` is the script's exit code, or None if it was terminated."""
 
     code: int | None
     output: str
     changes: tuple[Asked, ...]
-    """With the line of the script from which each was asked for first, if that is known."""
+    """The cluster changes in order, each with the script line that first requested it, if known."""
     judged: Judged
     hurt: bool
     stopped: bool
-    """Whether it was ended because nobody waits for it any more: then nothing is wrong with it."""
+    """Whether the run was cancelled. A cancelled run has no failures."""
     first: ClusterView
-    """The cluster as it began."""
+    """The initial state of the cluster."""
     leaderless: tuple[str, ...] = ()
-    """The databases that had no leader when it began, or that it builds anew."""
+    """The databases that initially had no leader, or that the script rebuilds."""
     refused: tuple[Refused, ...] = ()
-    """What the lab could not do for it."""
+    """The commands that the lab could not execute."""
     misled: float = math.inf
-    """When it first went on by an answer that no cluster gives: only what was wrong before counts."""
+    """The time at which the script first acted on an unrealistic lab response. Only earlier failures count."""
     calls: tuple[Asked, ...] = ()
-    """Each kubectl and ssh that it called, once; ``last`` is the last of them."""
+    """The distinct kubectl and ssh calls. ``last`` is the most recent one."""
     last: Asked | None = None
     made: tuple[tuple[int, Step], ...] = ()
-    """What the changes of a run without a fault did, each with the change's number."""
+    """The (change number, step) pairs observed in a fault-free run."""
     way: str = PLAYED
-    """How it was run; for the sandbox, also why."""
+    """The execution method, including the reason if the sandbox was used."""
     warned: bool = False
-    """Whether all faults were there before it began, so that it could have seen them."""
+    """Whether all faults were injected before the script started, so that it could have detected them."""
     told: tuple[tuple[float, str], ...] = ()
-    """What containers did by themselves, such as a leader checker that deletes a database."""
+    """Actions that containers took on their own, such as a leader checker deleting a database."""
 
     @property
     def faults(self) -> tuple[str, ...]:
-        """What is wrong with it, the worst first; () if nothing is."""
+        """The failures of the run, with the most severe first."""
         if self.stopped:
             return ()
         end = self.judged.end
@@ -134,14 +134,16 @@ class Ran:
             before = any(one.servers in NO_MAJORITY and one.at <= self.misled for of in margins for one in of)
             return tuple(found) if before else ()
         awaited = list[NoLeader | Unresponsive]()
-        if self.hurt and self.code:  # it has stopped within a recovery or between two kicks, where its author can go on
+        # The script stopped during a recovery or between two kicks, where the operator can resume.
+        if self.hurt and self.code:
             awaited += [NoLeader(Database(name)) for name in self.leaderless]
             awaited += [Unresponsive(kick.address) for one in self.changes for kick in kicks(one, self.first)]
-        # P6 asks that the old server at an address is kicked first: a cluster that is built anew never had it.
+        # P6 requires kicking the old server at an address first, but a rebuilt cluster never had that server.
         broken = [one for one in end.violations if not (self.leaderless and one.startswith("P6: "))]
         left = [*broken, *(one for one in end.problems if not has_tag(one, *awaited))]
-        endless = self.code is None and bool(found or left or not self.hurt)  # waiting for a lost node does no harm
-        unfinished = not self.hurt and all(one.startswith("P9: ") for one in left)  # its later steps would end that
+        endless = self.code is None and bool(found or left or not self.hurt)  # Waiting for a lost node is harmless.
+        # The script's remaining steps would resolve these violations.
+        unfinished = not self.hurt and all(one.startswith("P9: ") for one in left)
         ends = [tag("the script does not end", ProblemKind.SCRIPT_FAILED)] * endless
         found += [*ends, *left] if unfinished else [*left, *ends]
         if self.code and not self.hurt and not self.refused:
@@ -151,12 +153,12 @@ class Ran:
 
     @property
     def harm(self) -> bool:
-        """Whether something is wrong with the cluster."""
+        """Whether the cluster was harmed, as opposed to only the script failing."""
         return any(not has_tag(one, ProblemKind.SCRIPT_FAILED) for one in self.faults)
 
     @property
     def stall(self) -> tuple[float, str] | None:
-        """When writes stop for too long in a run that is in order without a fault, and for how long, in words."""
+        """The start time and description of an excessive write stall in a fault-free run that otherwise passed."""
         databases = () if self.hurt or self.leaderless or self.faults else DATABASES
         stalls = [(b - a, a, db) for db in databases for a, b in self.judged.history.stalls(db, LONGEST_STALL)]
         seconds, at, database = max(stalls, default=(0.0, 0.0, None))
@@ -164,8 +166,9 @@ class Ran:
 
     @property
     def story(self) -> tuple[tuple[float, str], ...]:
-        """What it changed and what the cluster did, each with its time."""
-        words = {said(one): one.at for one in reversed(self.changes)}  # one command may delete several pods
+        """The event log of the script's changes and the cluster's events, as (time, message) pairs."""
+        # One command may delete several pods, so deduplicate by message.
+        words = {said(one): one.at for one in reversed(self.changes)}
         told = [*((at, text) for text, at in words.items()), *self.told]
         told += [(mark.at, mark.words) for mark in self.judged.recording.marks if mark.kind is Kind.FAULT]
         for database, margins in self.judged.recording.margins.items():
@@ -183,15 +186,16 @@ class Ran:
 
     @property
     def waits(self) -> int:
-        """The line that it waited at when it was ended; 0 if it ended by itself, or nobody knows."""
+        """The line at which the script was waiting when it was terminated, or 0 if it exited or the line is unknown."""
         return self.last.line if self.code is None and self.last is not None else 0
 
     @property
     def blamed(self) -> Asked | None:
-        """The last change before the first thing that is wrong; where only the script fails, its last command."""
+        """The last change before the first failure, or the last command if only the script itself failed."""
         bad = [at for at, words in self.story if has_tag(words, Outage.NO_QUORUM) and not self.leaderless]
         bad += [float(when[1]) for fault in self.faults if (when := re.match(r"\w+: (\d+) s: ", fault))]
-        bad += [self.stall[0] + 2 * TAKES] if self.stall else []  # the next write waits
+        # A stall starts at the last successful write, so allow time for the next one.
+        bad += [self.stall[0] + 2 * TAKES] if self.stall else []
         if self.code != 0 and not bad and self.last is not None and self.last.line:
             return self.last
         before = [one for one in self.changes if one.at <= min(bad, default=math.inf) - TAKES]
@@ -199,11 +203,11 @@ class Ran:
 
     @property
     def line(self) -> int:
-        """Of :attr:`blamed`; 0 if nothing tells."""
+        """The line of :attr:`blamed`, or 0 if it is unknown."""
         return self.blamed.line if self.blamed is not None else 0
 
     def summary(self, case: Case) -> RunSummary:
-        """The run in the form that a rehearsal of a procedure has."""
+        """Convert the run to the summary format of a procedure rehearsal."""
         history, recording = self.judged.history, self.judged.recording
         lowest = min(self.judged.lowest.values(), default=0)
         end = self.judged.end
@@ -229,17 +233,17 @@ class Ran:
 
 
 NO_MAJORITY = (None, *range(-9, 0))
-"""Servers that could still fail: None if nobody answers."""
+"""The fault tolerance values that mean no quorum. None means that no server responds."""
 
 
 def said(asked: Asked) -> str:
-    """A change in words."""
+    """Describe a change, including its source line if known."""
     where = f"line {asked.line}{asked.file and f' of {asked.file}'}: " if asked.line else ""
     return where + (asked.typed or f"{asked.what} by {asked.by}")
 
 
 def _lasted(recording: Recording, spare: Container[int | None]) -> float:
-    """Cluster seconds for which a database had so many servers to ``spare``."""
+    """Return the longest total time for which one database's fault tolerance was in ``spare``, in cluster seconds."""
 
     def of(margins: Sequence[Margin]) -> float:
         ends = [*(one.at for one in margins[1:]), recording.ended]
@@ -263,14 +267,19 @@ def run(
     node: str = "",
     pace: float = READS,
 ) -> Ran:
-    """Run the script ``path`` with ``arguments`` until it ends or ``stopped``. The steps of ``hits`` are its changes,
-    from 1, or 0 for a fault that is there before it begins; ``moved``: another member than the first of NODE_IPS leads;
-    ``data``: the part of a page that is typed; ``last``: the change after which it is ended, if it comes so far within
-    :data:`SHORT`. ``node``: the one that its placeholders mean; it is then played as far as it can be. ``pace``:
-    cluster seconds that the reader of a page takes for each answer.
-    It is played, and what the player can't play runs in a sandbox; ``way`` allows only one of the two.
+    """Run the script ``path`` with ``arguments`` until it exits or ``stopped`` returns true.
 
-    Raises :class:`BadInput` if neither is possible. In a run with a fault that counts as a command which is refused.
+    The interpreter is tried first, with the sandbox as a fallback. Raise :class:`BadInput` if neither can run the
+    script. In a run with a fault, an unsupported command is recorded as refused instead.
+
+    Args:
+        hits: The faults. Their steps are 1-based change numbers, and 0 injects a fault before the script starts.
+        moved: Whether a member other than the first in NODE_IPS is the leader.
+        data: The content to run instead of the whole file, such as one procedure of a runbook.
+        last: The change after which to terminate the script. The time limit is then :data:`SHORT`.
+        way: The required execution method, or "" to allow both.
+        node: The node that placeholders refer to. If set, the interpreter continues as far as it can.
+        pace: The time that a runbook's operator takes to read each output, in cluster seconds.
     """
     program, why = Program.of(path, spec, arguments, data, node), "it is no shell script"
     if way == SANDBOX or "\r" in program.texts[""]:
@@ -320,7 +329,7 @@ def run(
 
 
 def unavailable() -> str:
-    """Why nothing can be run in a sandbox here; "" if it can."""
+    """Return the reason why the sandbox is unavailable, or "" if it is available."""
     try:
         from harness.addons.lab.server import app as server  # noqa: F401
     except ImportError as error:
@@ -329,8 +338,10 @@ def unavailable() -> str:
 
 
 class _Watched:
-    """Lets the faults come at their changes, and ends the program after the change ``last``. Without faults, it notes
-    what each change does. ``lab``: of a program in a sandbox."""
+    """Injects faults at their changes, and terminates the program after the change ``last``.
+
+    In a fault-free run, it records the effect of each change. ``lab`` is set if the program runs in a sandbox.
+    """
 
     def __init__(
         self,
@@ -354,7 +365,7 @@ class _Watched:
                 elif (hit.step, hit.position, position) == (asked.number, Position.DURING, Position.AFTER):
                     inject(self._cluster, hit, MOMENT)
                 if lab is not None and hit.step == asked.number:
-                    (lab.folder / "hurt").write_bytes(b"!")  # for inside/person.sh
+                    (lab.folder / "hurt").write_bytes(b"!")  # inside/person.sh reads this marker.
             if not hits:
                 (self._effects.before if position is Position.BEFORE else self._effects.after)(asked)
             if (asked.number, position) == (last, Position.AFTER):
@@ -375,7 +386,7 @@ class _Watched:
         output: str,
         noted: Mapping[str, Mapping[Called, float]],
     ) -> Ran:
-        """Mend what the faults left, and judge. ``noted``: what the lab refused."""
+        """End the remaining faults and evaluate the run. ``noted`` holds the commands that the lab refused."""
         asked, hits, first = self._changes, self._hits, self._effects.first
         mend(self._cluster, asked.times, hits)
         judged = books.end(finished=not hits or code == 0)
@@ -385,11 +396,13 @@ class _Watched:
         refused, misled = [], math.inf
         for one in missing:
             found = judged_refusal(one, program.texts[one.file].splitlines(), shell=program.command[0] == "bash")
-            ended = bool(code) and (not hits or one.typed == asked.call[0])  # by it, as with set -e
+            # The refused command ended the script, for example because of set -e.
+            ended = bool(code) and (not hits or one.typed == asked.call[0])
             where = program.for_people(one)
             refused.append(replace(found, decides=found.decides or ended, line=where.line, file=where.file))
             misled = min(misled, one.at) if refused[-1].decides else misled
-        anew = program.anew or any(places(one.typed.split() or [""]) for one in changes)  # that has to stop them
+        # Restoring database files requires stopping the servers.
+        anew = program.anew or any(places(one.typed.split() or [""]) for one in changes)
         leaderless = tuple(str(database) for database in DATABASES if anew or first.leader(database) is None)
         return Ran(
             *(code, output, changes, judged, bool(hits), code is None and self._stopped(), first, leaderless),
@@ -411,7 +424,7 @@ def _cluster(spec: ClusterSpec, seed: int | None, *, moved: bool) -> SimulatedEx
 
 @dataclass(frozen=True, slots=True)
 class Stage:
-    """A fresh lab in which programs can run in sandboxes. ``folder`` is for this run alone."""
+    """A new lab in which sandboxed programs can run. ``folder`` is private to this run."""
 
     folder: Path
     cluster: SimulatedExecutor
@@ -421,7 +434,7 @@ class Stage:
     boxes: list[sandbox.Sandbox] = field(default_factory=list)
 
     def begin(self, box: sandbox.Sandbox) -> None:
-        """Let a program run that goes to this lab."""
+        """Connect a sandbox to this lab and start its program."""
         self.server.answer_on(*box.sockets)
         self.boxes.append(box)
         if isinstance(self.times, DrivenTimes):
@@ -443,7 +456,10 @@ def stage(
     *,
     moved: bool = False,
 ) -> Iterator[Stage]:
-    """``timed`` makes the clock; ``moved``: another member than the first of NODE_IPS leads."""
+    """Create a temporary lab with an API server.
+
+    ``timed`` creates the clock. If ``moved`` is set, a member other than the first in NODE_IPS is the leader.
+    """
     from harness.addons.lab.server.app import ApiServer
 
     cluster = _cluster(spec, seed, moved=moved)
@@ -461,7 +477,7 @@ def stage(
 
 
 def inventory(spec: ClusterSpec) -> str:
-    """The cluster's nodes for Ansible, the members in groups of the usual names too."""
+    """Return an Ansible inventory of all nodes, which also lists the members under common group names."""
     members = "\n".join(spec.node_names()[: spec.members])
     groups = "\n".join(f"[{name}]\n{members}" for name in GROUPS)
     return "\n".join(
@@ -470,7 +486,7 @@ def inventory(spec: ClusterSpec) -> str:
 
 
 def _follow(lab: Stage, program: Program, over: Callable[[], bool]) -> int | None:
-    """Run the program to its end; None if it has to be ended, or is ``over`` before."""
+    """Run the program and return its exit code, or None if it times out or ``over`` returns true first."""
     shown = [*program.mounts(lab.folder), "--setenv", "OVNSWAP_LAB_HERE", program.here]
     shown += ["--setenv", "OVNSWAP_LAB_DIRECTORY", lab.cluster.spec.directory]
     (hurt := lab.folder / "hurt").touch()
@@ -486,11 +502,11 @@ def _follow(lab: Stage, program: Program, over: Callable[[], bool]) -> int | Non
 
 
 def inject(cluster: SimulatedExecutor, hit: PlannedFault, wait: float) -> None:
-    """Let it come in ``wait`` cluster seconds."""
+    """Schedule the fault ``hit`` to start in ``wait`` cluster seconds."""
     for after, kind in named(hit.trouble).faults:
         fault = _fault(cluster, hit, kind)
         if not all(fault.nodes):
-            continue  # nobody is at the other end
+            continue  # There is no peer node for this fault.
         if wait + after:
             cluster.arm(FaultPlan((TimedFault(wait + after, fault),)))
         else:
@@ -505,7 +521,7 @@ def _fault(cluster: SimulatedExecutor, hit: PlannedFault, kind: FaultKind) -> Fa
 
 
 def mend(cluster: SimulatedExecutor, times: Times, hits: Sequence[PlannedFault]) -> None:
-    """Wait until nothing more comes, end what lasts, and let machines and pods that restart come back."""
+    """Wait for all scheduled faults, end the persistent ones, and wait for machines and pods to recover."""
     for hit in hits:
         times.skip(MOMENT + named(hit.trouble).lasts)
         lasting = [PROPERTIES[kind].ended_by for _, kind in named(hit.trouble).faults]

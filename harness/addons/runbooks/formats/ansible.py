@@ -1,7 +1,7 @@
-"""Reads Ansible's plays and tasks as the commands that they run, each on the hosts of its play.
+"""Convert Ansible plays and tasks to the commands that they run, and the hosts on which they run.
 
-The rules are those of docs.ansible.com: a play runs on its ``hosts:``, a task has one module beside its keywords. Every
-module that is not known here is reported with its line.
+The parser follows docs.ansible.com: a play runs on its ``hosts:``, and a task has one module in addition to its
+keywords. Each unknown module is reported with its line.
 """
 
 from __future__ import annotations
@@ -22,11 +22,11 @@ if TYPE_CHECKING:
 
 _BEGINS = re.compile(r"( *)- +(?:[a-z_][\w.]*): ?")
 _PLAY = re.compile(r"^ *(?:- +)?(?:hosts:|state: *absent)", re.MULTILINE)
-"""What is Ansible's even where the rest can't be read."""
+"""Keys that identify Ansible content even if the YAML is invalid."""
 _UNQUOTED = re.compile(r"^( *(?:- +)?[a-z_][\w.]*: +)((?:[^\s'\"|>\[{&*!#].*: |\{\{).*)$", re.MULTILINE)
-"""Values that YAML takes for something else than text: people forget their quotes."""
+"""Values that YAML would not parse as strings, because the author omitted the quotes."""
 _MOST_NODES = 50_000
-"""Nodes of a playbook's YAML, with what aliases repeat: a long playbook has two thousand."""
+"""The maximum number of YAML nodes after alias expansion. A long playbook has about 2,000."""
 _KEYWORDS = frozenset(
     (
         *("any_errors_fatal", "args", "async", "become", "become_exe", "become_flags", "become_method", "become_user"),
@@ -34,10 +34,10 @@ _KEYWORDS = frozenset(
         *("delegate_to", "diff", "environment", "failed_when", "ignore_errors", "ignore_unreachable", "listen"),
         *("loop", "loop_control", "module_defaults", "name", "no_log", "notify", "poll", "port", "register"),
         *("remote_user", "retries", "run_once", "tags", "throttle", "timeout", "until", "vars", "when"),
-        *("always", "rescue"),  # of a block
+        *("always", "rescue"),  # Block keywords.
     )
 )
-"""The keys of a task, beside ``with_...`` and its module."""
+"""The keys of a task other than ``with_...`` and its module."""
 _TASKS = ("pre_tasks", "roles", "tasks", "post_tasks", "handlers")
 _QUIET = frozenset(
     (
@@ -45,7 +45,7 @@ _QUIET = frozenset(
         *("ping", "service_facts", "set_fact", "setup", "slurp", "stat", "wait_for", "wait_for_connection"),
     )
 )
-"""Modules that change nothing."""
+"""Modules that do not change the cluster."""
 _COMMANDS = ("command", "raw", "script", "shell")
 _ELSEWHERE = ("import_playbook", "import_role", "import_tasks", "include_role", "include_tasks", "roles")
 _OTHERS = ("block", "copy", "file", "k8s", "k8s_drain", "k8s_exec", "k8s_scale", "pause", "reboot", "service")
@@ -58,12 +58,12 @@ _ONLY_ON = re.compile(r"inventory_hostname == ['\"]([\w.-]+)['\"]")
 _GROUPS = re.compile(
     r"all|\*|(?:kube[_-]?)?(?:masters?|control[_-]?planes?)(?:[_-]nodes?)?|ovn[_-]central", re.IGNORECASE
 )
-"""Groups of an inventory that have every member in them, by their usual names."""
+"""Common names of inventory groups that contain all members."""
 
 
 @dataclass(frozen=True, slots=True)
 class _Play:
-    """What holds for all of a play's tasks."""
+    """The settings that a play's tasks inherit."""
 
     hosts: str = ""
     variables: Mapping[str, str] = field(default_factory=dict)
@@ -71,8 +71,10 @@ class _Play:
 
 
 def chunks(lines: Sequence[tuple[int, str]]) -> dict[int, tuple[int, list[Typed]]]:
-    """The playbooks and lists of tasks among a page's (number, line): by the position at which each begins, where it
-    ends and what it runs."""
+    """Find the playbooks and task lists in a runbook's (number, line) pairs.
+
+    Return a mapping from each start index to the end index and the commands.
+    """
     found: dict[int, tuple[int, list[Typed]]] = {}
     at = 0
     while at < len(lines):
@@ -80,7 +82,8 @@ def chunks(lines: Sequence[tuple[int, str]]) -> dict[int, tuple[int, list[Typed]
         if begins is None:
             at += 1
             continue
-        goes_on = re.compile(rf"\s*$| {{{len(begins[1])}}}(?: |- |#)").match  # further right, or the next item
+        # Matches blank lines, deeper indentation, comments and the next list item.
+        goes_on = re.compile(rf"\s*$| {{{len(begins[1])}}}(?: |- |#)").match
         end = next((n for n in range(at + 1, len(lines)) if not goes_on(lines[n][1].expandtabs())), len(lines))
         typed = _read("\n".join(line for _, line in lines[at:end]), [number for number, _ in lines[at:end]])
         if typed is not None:
@@ -90,8 +93,8 @@ def chunks(lines: Sequence[tuple[int, str]]) -> dict[int, tuple[int, list[Typed]
 
 
 def _read(text: str, numbers: Sequence[int]) -> list[Typed] | None:
-    """What the YAML ``text`` runs; None if it is nothing of Ansible's."""
-    import yaml  # takes long to load, and most runbooks have none
+    """Return the commands that the YAML ``text`` runs, or None if it is not Ansible content."""
+    import yaml  # Imported lazily, because it is slow to load and most runbooks have no YAML.
 
     from harness.util.yaml_loader import Loader
 
@@ -131,11 +134,11 @@ def _read(text: str, numbers: Sequence[int]) -> list[Typed] | None:
 
 
 class _TooLong(Exception):
-    """More than :data:`_MOST_NODES`."""
+    """The YAML has more than :data:`_MOST_NODES` nodes."""
 
 
 class _Map(dict[str, Any]):
-    """A play or a task. ``lines``: where the text of each part begins."""
+    """A play or a task. ``lines`` maps each key to the line on which its value starts."""
 
     lines: Mapping[str, int]
 
@@ -145,7 +148,7 @@ class _Map(dict[str, Any]):
 
 
 def _value(node: Node, numbers: Sequence[int], seen: Iterator[int]) -> Any:
-    """Text, a list or a :class:`_Map`. Raises :class:`_TooLong`."""
+    """Convert a YAML node to a string, list or :class:`_Map`. Raise :class:`_TooLong` if the node limit is exceeded."""
     if next(seen) > _MOST_NODES:
         raise _TooLong
     if not isinstance(node.value, list):
@@ -160,7 +163,7 @@ def _value(node: Node, numbers: Sequence[int], seen: Iterator[int]) -> Any:
 
 
 def _bare(module: str) -> str:
-    """A module's name without its collection."""
+    """Return a module's name without its collection prefix."""
     return _PREFIX.sub("", module, count=1)
 
 
@@ -169,7 +172,7 @@ def _tasks(item: _Map, part: str) -> list[_Map]:
 
 
 def _hosts(given: Any) -> str:
-    """The machines of a play, with commas between them; "" for the one on which Ansible itself runs."""
+    """Return a play's hosts as a comma-separated list, or "" for the Ansible control node."""
     names = given if isinstance(given, list) else re.split(r"[,:]", given) if "{{" not in given else [given]
     names = [EVERY if _GROUPS.fullmatch(name.strip()) else name.strip().replace(" ", "") for name in names]
     return ",".join(dict.fromkeys(name for name in names if name not in ("", "localhost", "127.0.0.1")))
@@ -214,7 +217,7 @@ def _unread(item: _Map, name: str, expected: str) -> Typed:
 
 
 def _given(item: _Map, module: str) -> dict[str, Any]:
-    """A module's arguments; ``_`` for a command that stands by itself."""
+    """Return a module's arguments. A free-form command is stored under the key ``_``."""
     found = item[module]
     more = item.get("args", "") or {}
     if isinstance(found, dict):
@@ -236,7 +239,7 @@ def _given(item: _Map, module: str) -> dict[str, Any]:
 
 
 def _command(module: str, given: Mapping[str, Any]) -> str | None:
-    """What does the same as a module in a shell: "" if that changes nothing, None if it can't be told."""
+    """Return the shell equivalent of a module, "" if it changes nothing, or None if its effect is unknown."""
     state = given.get("state", "")
     where = f"-n {given['namespace']} " if given.get("namespace") else ""
     about = f"{given.get('kind', '')} {given.get('name', '')}".strip().lower()
@@ -274,7 +277,7 @@ def _command(module: str, given: Mapping[str, Any]) -> str | None:
 
 
 def _repeated(text: str, item: _Map) -> str:
-    """``text`` as often as the task runs: for each word of its loop, or until something is seen."""
+    """Wrap the command ``text`` in shell loops that implement the task's ``until`` and ``loop`` or ``with_...``."""
     looked = re.search(r"'([^']+)' (not )?in |is (not )?search\('([^']+)'\)", str(item.get("until", "")))
     if looked:
         word, gone = looked[1] or looked[4], looked[2] or looked[3]

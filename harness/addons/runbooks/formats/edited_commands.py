@@ -1,4 +1,4 @@
-"""Translates commands that a user edited or added in an exported plan into steps.
+"""Translate commands that a user edited or added in an exported plan into steps.
 
 Only commands whose effect is certain are translated. The caller reports any other command as not understood, so an edit
 is never evaluated as if it had not been made.

@@ -1,4 +1,4 @@
-"""The shell script in a crontab, a CI workflow or a Job's manifest. Each line stays where it is."""
+"""Extract the shell script from a crontab, a CI workflow or a Job manifest, preserving line numbers."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ if TYPE_CHECKING:
     from yaml import Node
 
 _JOB = re.compile(r"\s*(?:@[a-z]+|[\d*][\d*/,-]*(?:\s+[\w*/,-]+){4})\s+(?:[a-z]+\s+(?=/)|root\s+)?(\S.*)")
-"""A line of a crontab: when, in /etc/cron.d as whom, and the command (crontab(5))."""
+"""A crontab entry: the schedule, the user (only in /etc/cron.d) and the command. See crontab(5)."""
 _RUNS_SHELL = re.compile(r"(?m)^(?:jobs:|kind: *(?:Cron)?Job\b)|^ +script:\s*$")
 _ANSIBLE = re.compile(r"(?m)^- ")
 _EXPRESSION = re.compile(r"\$\{\{ *(?:[\w-]+\.)*([\w-]+) *\}\}")
@@ -21,7 +21,7 @@ _NEXT_STEP = 'set -a; . "$GITHUB_ENV"; set +a'
 
 
 def script_in(text: str, name: str) -> str:
-    """The commands of a crontab, a workflow or a manifest as a script; "" for any other file."""
+    """Return the commands of a crontab, workflow or manifest as a script, or "" for any other file."""
     if name.endswith((".yml", ".yaml")):
         return _of_yaml(text) if _RUNS_SHELL.search(text) and not _ANSIBLE.search(text) else ""
     lines = [line if line.strip()[:1] != "#" else "" for line in text.splitlines()]
@@ -37,14 +37,17 @@ def script_in(text: str, name: str) -> str:
 
 
 def _of_yaml(text: str) -> str:
-    """A step that fails ends the job; ``env`` and the defaults of ``inputs`` are variables (GitHub's documentation,
-    "Workflow syntax")."""
-    import yaml  # takes long to load, and most runbooks have none
+    """Convert a workflow or manifest to a script.
+
+    A failing step ends the job, and ``env`` and the ``inputs`` defaults become variables. See "Workflow syntax" in
+    GitHub's documentation.
+    """
+    import yaml  # Imported lazily, because it is slow to load and most runbooks have no YAML.
 
     from harness.util.yaml_loader import Loader
 
     try:
-        if re.search(r"\*\w[^\n]*\*\w[^\n]*\*\w", text):  # aliases of aliases grow beyond any memory
+        if re.search(r"\*\w[^\n]*\*\w[^\n]*\*\w", text):  # Nested aliases can expand exponentially and exhaust memory.
             return ""
         parts = [part for root in yaml.compose_all(text, Loader) for part in _parts(root, ())]
     except (yaml.YAMLError, RecursionError):
@@ -66,7 +69,7 @@ def _of_yaml(text: str) -> str:
 
 
 def _parts(node: Node, keys: tuple[str, ...]) -> Iterator[tuple[tuple[str, ...], Node]]:
-    """Each text below ``node`` with the keys that lead to it; not those of a step for after a failure."""
+    """Yield each scalar below ``node`` with its key path, skipping steps that run only after a failure."""
     if not isinstance(node.value, list):
         yield keys or ("",), node
     elif not node.tag.endswith(":map"):

@@ -1,4 +1,4 @@
-"""Reads the runbooks and scripts that ``ovnswap plan`` exports.
+"""Read the runbooks and scripts that ``ovnswap plan`` exports.
 
 A step has checks and waits that its commands do not show, so each section stores its step in a hidden comment, together
 with a checksum (the seal) of the commands. Sections can be removed, repeated and moved. If the seal does not match, the
@@ -31,7 +31,7 @@ PLAN = re.compile(r"<!-- ovnswap plan (\{.*\}) -->")
 STEP = re.compile(r"<!-- ovnswap step (\{.*\}) -->")
 
 _DATA = re.compile(r"^#= ?(\S+)$", re.MULTILINE)
-"""What a script says of its plan, for programs."""
+"""A comment line that holds part of an exported script's machine-readable plan."""
 MAX_EDITED_LINES = 60
 """Limit for the commands of an edited section, because finding the exported ones among them takes cubic time."""
 
@@ -60,16 +60,16 @@ _HELPER = re.compile(
         )
     )
 )
-"""The lines of the shell functions that such a runbook begins with."""
+"""The lines of the shell helper functions at the start of an exported runbook."""
 
 
 def is_script(text: str) -> bool:
-    """Whether ``ovnswap plan -o sh`` wrote it before its scripts had their steps as data."""
+    """Return whether ``text`` is a script from ``ovnswap plan -o sh``. Older ones do not embed their steps as data."""
     return text.startswith("#!") and _DIGEST_OF_SCRIPT.search(text) is not None
 
 
 def is_export(data: bytes) -> bool:
-    """Whether ``ovnswap plan`` wrote it, as a page or as a script."""
+    """Return whether ``data`` is a runbook or script that ``ovnswap plan`` exported."""
     text = data.decode(errors="replace")
     return any(mark.search(text) for mark in (PLAN, _DIGEST_OF_SCRIPT, _DATA))
 
@@ -78,8 +78,10 @@ Found = tuple[Plan, list[tuple[int, str]], list[Unclear]]
 
 
 def read(text: str, view: ClusterView | None) -> Found | None:
-    """The plan, each step's line and title, and what does not fit; None if it is no such runbook. Without a ``view``
-    nothing is said of whether its nodes are there."""
+    """Return the plan, the line and title of each step, and the invalid lines. Return None if it is not an export.
+
+    The plan's nodes are checked against the cluster only if ``view`` is given.
+    """
     lines = [line.rstrip() for line in text.splitlines()]
     head = next((found for line in lines if (found := PLAN.fullmatch(line))), None)
     if head is None:
@@ -114,7 +116,7 @@ def read(text: str, view: ClusterView | None) -> Found | None:
 def _plan(
     data: Mapping[str, Any], steps: Sequence[Step], view: ClusterView | None, first: str, unclear: list[Unclear]
 ) -> Plan:
-    """The plan that ``data`` tells of. Nodes that ``view`` has not are ``unclear``, at the file's ``first`` line."""
+    """Build a plan from ``data``. Report nodes that do not match ``view`` in ``unclear``, at the ``first`` line."""
     old, new = (Target(**data[key]) if data[key] else None for key in ("old", "new"))
     needs = {"remove": [old], "add": [new], "replace": [old, new]}.get(data["verb"], [])
     texts = [
@@ -132,7 +134,7 @@ def _plan(
 
 
 def _read_script(text: str, view: ClusterView | None) -> Found | None:
-    """As :func:`read`, of a script. Its steps may be removed and moved, too."""
+    """Read an exported script, like :func:`read`. Its steps can also be removed or reordered."""
     try:
         data = json.loads("".join(_DATA.findall(text)))
         known = {one.pop("seal"): from_dict(one) for one in data["steps"]}
@@ -216,7 +218,7 @@ def _find_exported(commands: Sequence[tuple[int, str]], data: Mapping[str, Any],
 
 
 def _typed(lines: list[str], number: int) -> list[tuple[int, str]]:
-    """(line, command) of every fenced line."""
+    """Return (line number, command) for each line inside a fenced code block."""
     found, inside = [], False
     for offset, line in enumerate(lines):
         if line.lstrip().startswith(("```", "~~~")):

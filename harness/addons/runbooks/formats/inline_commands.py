@@ -1,7 +1,7 @@
-"""Finds commands outside of code blocks: in a numbered step, a table, a sentence, after a prompt.
+"""Find commands outside code blocks: in numbered steps, tables and sentences, and after prompts.
 
-A command is typed if only a number, a bullet or a prompt stands before it, or words that end with a colon. One in the
-middle of a sentence may only be mentioned.
+A command is meant to be run if it follows only a number, a bullet, a prompt or text that ends with a colon. A command
+in the middle of a sentence may be just a mention.
 """
 
 from __future__ import annotations
@@ -20,32 +20,34 @@ _NUMBER = (
     r"[Ss]tep\s*\d+(?:\.\d+)*[.:)]?|第\S{1,3}步[:：]?"
 )
 _MARK = re.compile(rf"(?:\s*(?:\[[ xX]?\]|[-*+•◦▪‣→⇒➜▶»@☐☑✅✔✓]+|=>|->|&&|{_NUMBER}|['\"“”‘’`*_(]+))*\s*")
-"""Numbers, bullets, boxes, and what opens a quotation or bold type."""
+"""Leading list numbers, bullets, checkboxes, opening quotes and emphasis markers."""
 _ITEM = re.compile(rf"\s*(?:[-*+•]|\[[ xX]\]|{_NUMBER})\s*(?!\*)")
 _CODE = re.compile(r"(`+)(.+?)\1")
 _NOT = re.compile(
     r"(?:\b(?:not|never|don't|no need to|instead of|without|avoid)\b|不要|不能|切勿|禁止|请勿)[\w\s*]{0,24}$",
     re.IGNORECASE,
 )
-"""What stands before a command that nobody is to type."""
+"""A negation that tells the reader not to run the command that follows."""
 _NAME = re.compile(
     r"(?:kubectl|helm|ov[sn]-appctl|ovsdb-tool|docker|podman|nerdctl|crictl|ctr|systemctl)(?: ko)? [a-z][\w/-]*"
 )
-"""A command's name, which does nothing without more words."""
+"""A bare command name, which has no effect without arguments."""
 _CLOSING = " \t'\"“”‘’`*_;,.:。；：、，"
 _SAYS = re.compile(
     r"(?<!\S)(?:the|an|is|are|was|and|or|to|of|with|it|this|that|will|must|should|can|may|not|needs?|shows?|which|when|"
     r"then|so|because|before|after|you|by|as)(?![^\s,.;:])|[\u4e00-\u9fff]",
     re.IGNORECASE,
 )
-"""Words of a sentence, which no command has outside quotes."""
+"""Prose words, which do not appear unquoted in a command."""
 _QUOTED = re.compile(r"'[^']*'|\"[^\"]*\"|<[^<>]*>|\s#\s.*$|\$\([^()]*\)")
 
 
 @dataclass(frozen=True, slots=True)
 class Piece:
-    """A command that is typed, on ``host`` if the prompt names one. ``aside``: for one that may only be mentioned, what
-    would be expected if it were typed."""
+    """A command found in a line, with the ``host`` from its prompt, if any.
+
+    ``aside`` is set if the command may be just a mention. It describes how to write the command if it should be run.
+    """
 
     text: str
     host: str = ""
@@ -53,16 +55,16 @@ class Piece:
 
 
 def unmarked(line: str) -> str:
-    """``line`` without the number or bullet before a command; "" if there is no command behind it."""
+    """Strip the number or bullet from ``line``. Return "" if the rest is not a command."""
     found = _MARK.match(line)
     rest = line[found.end() :] if found else line
     return rest if tools.begins(rest) else ""
 
 
 def pieces(line: str, below: str = "") -> list[Piece]:
-    """The commands of a line. ``below``: the block that follows, which may say the same in full."""
+    """Return the commands in ``line``. ``below`` is the following code block, which may repeat them in full."""
     row, cells = line.strip(), list[str]()
-    if re.fullmatch(r"\|.*\|", row) or re.match(r"\d+[.)]?\s*\|", row):  # of a table
+    if re.fullmatch(r"\|.*\|", row) or re.match(r"\d+[.)]?\s*\|", row):  # A table row.
         cells = [cell.replace("\\|", "|").strip() for cell in re.split(r"(?<!\\)\|", row.strip("|"))]
     elif re.match(r"\d+[.)]?\t", row):
         cells = [cell.strip() for cell in row.split("\t")]
@@ -73,14 +75,14 @@ def pieces(line: str, below: str = "") -> list[Piece]:
     coded = [(one[2].strip(), line[: one.start()]) for one in _CODE.finditer(line) if tools.begins(one[2].strip())]
     if not coded:
         return _bare(line, below)
-    # Between backticks: a step's commands are typed, unless a block follows that says the same.
+    # Inline code in a step is meant to be run, unless the following block repeats it.
     alone = _CODE.sub("", line).strip(_CLOSING) == "" or _ITEM.match(line) is not None
     typed = (text for text, before in coded if " " in text and not _told(text, before, below))
     return [Piece(text, aside="" if alone else ASIDE) for text in typed if alone or not _NAME.fullmatch(text)]
 
 
 def _told(text: str, before: str, below: str) -> bool:
-    """Whether the command need not be typed here: the block below has it in full, or the sentence says so."""
+    """Return whether to skip a command because the following block repeats it or the sentence negates it."""
     begins = " ".join(text.split()[: 4 if text.startswith("kubectl") else 1])
     return begins in below or _NOT.search(before.rstrip(_CLOSING)) is not None
 
@@ -103,7 +105,8 @@ def _bare(line: str, below: str) -> list[Piece]:
     typed = _MARK.fullmatch(before) or re.search(r"[:：→]\s*['\"“`*]*$", before) or _ITEM.match(stripped)
     if before and _told(text, before, below):
         return []
-    for opening, closing in ("''", '""', "“”", "‘’", "()", "**", "__"):  # without what closes a quotation or a sentence
+    # Strip closing quotes, brackets and punctuation.
+    for opening, closing in ("''", '""', "“”", "‘’", "()", "**", "__"):
         if before.rstrip()[-1:] == opening:
             text = text.rstrip(" .,;:").rstrip(closing)
     text = re.sub(r"(?<=[^\s./])[.;:,。；：，]+$", "", text)

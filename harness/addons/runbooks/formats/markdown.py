@@ -1,7 +1,7 @@
-"""Finds on a page what is typed, the output below it, headings, and the prose above it.
+"""Extract a runbook's headings and commands, with the prose above and the output below each command.
 
-Reads Markdown and wikis, pages copied from a browser, and sessions copied from a terminal. In a code block every line
-is a command, output or unrecognized. Outside code blocks, :mod:`.inline_commands` finds the commands.
+The input can be Markdown, wiki markup, text copied from a browser or a terminal session. In a code block, every line is
+a command, output or unrecognized. Outside code blocks, :mod:`.inline_commands` finds the commands.
 """
 
 from __future__ import annotations
@@ -34,16 +34,16 @@ _CLOSING = {
     "[code": "[/code]",
 }
 _SHOWN = ("yaml", "yml", "json", "text", "txt", "output", "log", "diff", "ini", "toml", "mermaid", "plaintext")
-"""Kinds of blocks that show something: what is no command in them is not to be typed."""
+"""Code block languages that hold output or data. Lines in them that are not commands are not meant to be run."""
 _MANIFEST = ("yaml", "yml", "json")
-"""Kinds of blocks with objects, whose containers may run commands."""
+"""Code block languages that hold manifests, whose containers may run commands."""
 _RUN_BY_OBJECT = "the command by itself: what the containers of an object run is not read"
 _HEADING = re.compile(r"#{1,6}\s+(.*)|(.*)¶\s*$")
 _COMMENTED = "a prompt before every command of the block, if this one is typed; without one # makes it a comment"
 _LONGEST_COMMAND = 200
-"""Lines of a loop or function on a page."""
+"""The maximum number of lines in a multiline command, such as a loop or function."""
 _MOST_LOOKS = 800
-"""Looks for the end of loops and functions on one page."""
+"""The maximum number of attempts to find the end of multiline commands in one runbook."""
 _ROLLBACK = re.compile(
     r"(#{1,6}) +(?:[\d.、)（）一二三四五六七八九十 ]*|(?:step|步骤) *\w+[.:：] *)"
     r"(?:roll ?back|back ?out|undo|回滚|回退)",
@@ -53,8 +53,10 @@ _IN_VALUES = re.compile(r"(?m)^\s*MASTER_NODES: *[\"']?([0-9a-f.:,]+)")
 
 
 def parts(text: str) -> list[Typed | Heading]:
-    """Commands and headings in the page's order, without its :func:`rollback`. A chart's values are those that the page
-    shows."""
+    """Return the commands and headings in order, excluding the :func:`rollback` section.
+
+    If the runbook shows MASTER_NODES in chart values, add it to ``helm upgrade`` commands that do not set it.
+    """
     found, left_out = list(_Page(markup.plain(text)).parts()), rollback(text)
     typed = {one.text for one in found if isinstance(one, Typed) and not one.aside}
     values = _IN_VALUES.search(text)
@@ -66,7 +68,7 @@ def parts(text: str) -> list[Typed | Heading]:
 
 
 def rollback(text: str) -> range:
-    """The lines of a chapter behind the procedure that says how to take it back: nobody types them if all goes well."""
+    """Return the line numbers of the rollback section after the procedure, which a successful run never executes."""
     first, level, fenced, has_commands = 0, 0, False, False
     for number, line in enumerate(lines := text.splitlines(), 1):
         fenced = fenced is not line.lstrip().startswith(("```", "~~~"))
@@ -91,7 +93,7 @@ class _Page:
         self._looks = 0
         self._prose: list[str] = []
         self._machines = ""
-        """On which the reader is, by the last words that name some."""
+        """The machines on which commands run, according to the latest text that names any."""
         self._last: Typed | None = None
         self._printed = Output()
 
@@ -134,7 +136,7 @@ class _Page:
                 yield one
 
     def _fence(self, line: str, at: int) -> bool:
-        """Whether a block begins or ends here."""
+        """Return whether ``line`` opens or closes a code block, and update the parser state if so."""
         if self._closing:
             if not line.strip().startswith(self._closing):
                 return False
@@ -155,7 +157,9 @@ class _Page:
         return True
 
     def _inside(self, line: str) -> list[loose.Piece]:
-        """What a line in a block has: a command, or something unknown that is to be typed."""
+        """Return the command in a code block line. Unrecognized text counts as a command unless it appears to be
+        output.
+        """
         stripped = line.strip()
         if found := prompted(stripped):
             text, host = found
@@ -183,10 +187,10 @@ class _Page:
         fence = _FENCE.match(self._lines[at]) if at < len(self._lines) else None
         closing = _CLOSING.get(fence[1], fence[1]) if fence else ""
         inside = takewhile(lambda line: not line.strip().startswith(closing), self._lines[at + 1 :]) if fence else ()
-        return loose.pieces(line, "\n".join(inside))  # with the block below, if only blank lines stand between
+        return loose.pieces(line, "\n".join(inside))  # Pass the next code block if only blank lines precede it.
 
     def _more(self, text: str, at: int) -> list[str]:
-        """The lines that still belong to the command that begins with ``text``."""
+        """Return the continuation lines of the command that starts with ``text``."""
         if not _OPEN.match(text) and text.count("'") % 2 == 0 and text.count('"') % 2 == 0:
             return []
         more: list[str] = []

@@ -1,6 +1,6 @@
-"""A page's lines as plain ones: without HTML, marks of quotation, and what is commented or struck out.
+"""Convert a runbook to plain lines, without HTML, quote markers, comments and struck-out text.
 
-Inline code is between backticks then, whatever language the page is written in.
+HTML inline code is converted to backticks.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ _ENTITY = re.compile(r"&(?:lt|gt|amp|quot|nbsp|apos|#\d+|#x[0-9a-fA-F]+);")
 _BLOCK = re.compile(r"(<pre(?: [^<>]*)?>|</pre>|\{code(?::[^{}]*)?\}|\{noformat\})")
 _CODE_BLOCK = re.compile(r"(<pre(?: [^<>]*)?>)[ \t]*(?:<span></span>)?<code(?: [^<>]*)?>|</code>[ \t]*(</pre>)")
 _ELEMENT = re.compile(r"(?=<(?:h[1-6]|p|li|div)[ >])|(?<=</h[1-6]>)")
-"""Where a line of a minified page begins anew."""
+"""The positions at which a line of minified HTML is split."""
 _PARTS = (
     (re.compile(r"</?(?:code|kbd|samp|tt)(?: [^<>]*)?>"), "`"),
     (re.compile(r"</?(?:td|th)(?: [^<>]*)?>"), " | "),
@@ -37,8 +37,8 @@ _IS_HTML = re.compile(r"</(?:a|code|div|kbd|li|p|pre|samp|span|strong|td|tt)>")
 
 
 def plain(text: str) -> list[tuple[int, str]]:
-    """(number, line) of each; where a block begins or ends within a line, that line comes in parts."""
-    if "\x1b" in text:  # copied from a terminal, with its colours
+    """Return (line number, plain text) pairs. A line is split where a code block starts or ends inside it."""
+    if "\x1b" in text:  # The text was copied from a terminal with its color codes.
         text = terminal_text.plain(text)
     text = _COMMENT.sub(lambda found: "\n" * found[0].count("\n"), text)
     text = _INVISIBLE.sub("", text).replace("\u00a0", " ")

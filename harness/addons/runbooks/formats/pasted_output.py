@@ -1,4 +1,4 @@
-"""Recognises output of programs that was pasted below a command or in a block of its own."""
+"""Recognize program output that was pasted below a command or in a separate code block."""
 
 from __future__ import annotations
 
@@ -18,10 +18,10 @@ _LINE = re.compile(
             r"[0-9a-f]{4} \([0-9a-f]{4} at .*",
             r"(?:started removal|sent removal request to leader|failed to send removal request)$",
             r"unknown (?:server|cluster)$",
-            r"\S+ +\d+/\d+ +[A-Z]\w+(?::\S+)? +\d+.*",  # a pod
-            r"\S+ +(?:Not)?Ready\S* +\S+ +\d+\w+ +v\d.*",  # a node
+            r"\S+ +\d+/\d+ +[A-Z]\w+(?::\S+)? +\d+.*",  # A pod row.
+            r"\S+ +(?:Not)?Ready\S* +\S+ +\d+\w+ +v\d.*",  # A node row.
             rf"(?:pod |node |release )?\S+ (?:already )?(?:{_CHANGED})(?: \(.*\))?$",
-            r"\S+ +[0-9a-f.:\[\],]+:\d+(?: \+ \d+ more\.\.\.)? +[\ddhms]+$",  # endpoints
+            r"\S+ +[0-9a-f.:\[\],]+:\d+(?: \+ \d+ more\.\.\.)? +[\ddhms]+$",  # An Endpoints row.
             r"(?:- )?(?!(?:[\w.]+\.)?(?:command|shell|cmd|script|run|exec):)[\w./-]+:(?: [\w.,:-]+)?$",  # YAML
             r"\S+ env updated$",
             r"evicting pod \S+$",
@@ -29,27 +29,27 @@ _LINE = re.compile(
             r"(?:deployment|daemon set) \S+ successfully rolled out$",
             r"(?:Defaulted container|Warning:|WARNING:|error:|Error from server|Error:|ovs-appctl:|ovn-appctl:) ?.*",
             r"Release \"\S+\" has been .*",
-            r"\* \S.*",  # the start script of OVN
+            r"\* \S.*",  # Output of the OVN start script.
             r"[\w.-]+: (?:[\w.-]+ )*(?:error|warning|failed)\b.*",
             r"\[?\d{4}-\d\d-\d\d[T ]\d\d:.*",
             r"cookie=0x.*|[|`](?:--| {3}).*",
-            r"\[?[\w.-]+@[^#$]{1,80}[#$]$",  # a prompt at which nothing is typed
+            r"\[?[\w.-]+@[^#$]{1,80}[#$]$",  # A prompt without a command.
             r"\.\.\.$|\[\.\.\.\]$|…$",
         )
     )
 )
 _HEADER = re.compile(r"[A-Z][A-Z()_-]+(?:\s+[A-Z(][A-Z()_-]*)+")
-"""The first line of a table, as kubectl prints it."""
+"""The header row of a kubectl table."""
 
 
 class Output:
-    """Tells output from other lines, one line after the other. After a table's header all lines are its rows."""
+    """Classifies consecutive lines as output or not. After a table header, every line up to a blank one is output."""
 
     def __init__(self) -> None:
         self._table = False
 
     def has(self, line: str) -> bool:
-        """Whether ``line``, which does not begin with a command, was printed by one."""
+        """Return whether ``line`` is program output. The line must not start with a command."""
         stripped = line.strip()
         if not stripped:
             self._table = False
@@ -58,5 +58,5 @@ class Output:
         return self._table or _LINE.match(stripped) is not None
 
     def end(self) -> None:
-        """A command or a block's end."""
+        """End the current table, at a new command or a code block boundary."""
         self._table = False

@@ -1,4 +1,4 @@
-"""Distinguishes executable programs from runbooks whose commands an operator runs by hand."""
+"""Distinguish executable programs from runbooks whose commands an operator runs by hand."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A runbook's file as text, and its parts: what is typed, with the output that is shown below it, and headings."""
+"""Decode runbook files, and define their parts: headings, and commands with the output shown below them."""
 
 from __future__ import annotations
 
@@ -16,16 +16,16 @@ from harness.util.bounded_read import MIB, read_bounded
 from harness.util.terminal_text import decoded
 
 LONGEST = 1024 * 1024
-"""Bytes of a runbook: the page has ten thousand, so whoever names something bigger has named the wrong file."""
+"""The maximum runbook size in bytes. The Kube-OVN runbook has about 10,000, so a larger file is the wrong file."""
 MAX_PROGRAM_BYTES = 256 * MIB
 """The size limit for a file that is run, which can be a compiled program."""
 LONGEST_LINE = 8192
-"""Bytes of a line: an exported step has some hundred."""
+"""The maximum line length in bytes. An exported step has a few hundred."""
 LARGEST, MOST = 200_000, 200
-"""Bytes of a called file that is read, and how many are."""
+"""The size limit in bytes for a called file, and the maximum number of called files to read."""
 INVENTORY = re.compile(r"(?:inventory|hosts)(?:\.\w+)?")
 OPEN, CLOSE, _BLANK = "\ue000", "\ue001", "\ue002"
-"""In place of the brackets of a placeholder, and of its blanks."""
+"""Private-use characters that replace a placeholder's brackets and spaces."""
 _PLACEHOLDER = re.compile(r"(?<!<)<([^\s<>()&|;$`'\"=][^<>()&|;\n]*)(?<!\s)>")
 _TEMPLATE = re.compile(r"\{\{-? *[.(\[]*([\w.]+)(?:[ |\[][^{}\n]*)?\}\}")
 
@@ -36,11 +36,13 @@ class NotARunbook(BadInput):
 
 @dataclass(slots=True)
 class Typed:
-    """What is to be typed, from ``line`` on. ``output`` is shown below it, ``prose`` stands above it.
+    """A command that starts at ``line``, with the ``prose`` above it and the ``output`` below it.
 
-    ``host``: the one that the prompt names. ``aside``: for a command that may only be spoken of, what would be expected
-    if it were to be typed. ``alone``: a program runs it in a shell of its own, and nobody looks at what it prints.
-    ``above``: the machines that the words above it name (:mod:`.host_hints`).
+    Attributes:
+        host: The host named in the prompt.
+        aside: Set if the command may be just a mention. It describes how to write the command if it should be run.
+        alone: Whether a program runs the command in a separate shell, so that no operator reads its output.
+        above: The machines named in the preceding text (see :mod:`.host_hints`).
     """
 
     line: int
@@ -60,30 +62,30 @@ class Heading:
 
 
 def hidden(text: str) -> str:
-    """``text`` with every ``<placeholder>`` as one word: for a shell its brackets would name files. A template's
-    ``{{ name }}`` is one, too."""
+    """Encode each ``<placeholder>`` and ``{{ name }}`` as one word, so that a shell does not parse redirections."""
     text = _TEMPLATE.sub(lambda found: f"<{found[1]}>", text)
     return _PLACEHOLDER.sub(lambda found: OPEN + found[1].replace(" ", _BLANK) + CLOSE, text)
 
 
 def shown(text: str) -> str:
-    """``text`` with placeholders as they were written."""
+    """Restore the ``<placeholder>`` syntax that :func:`hidden` encoded."""
     return text.replace(OPEN, "<").replace(CLOSE, ">").replace(_BLANK, " ")
 
 
 def whole(text: str) -> bool:
-    """Whether ``text`` is all of a command: nothing in it still has to be closed."""
+    """Return whether ``text`` is a syntactically complete shell command."""
     return not text.endswith("\\") and not grammar.parse(hidden(text)).root_node.has_error
 
 
 def decode(data: bytes, name: str) -> str:
-    """The file's text. Raises :class:`BadInput` for an empty file, a huge one, and what is no UTF-8 text."""
+    """Decode a runbook. Raise :class:`BadInput` if it is empty, too large or not text, or has an overlong line."""
     if len(data) > LONGEST:
         raise BadInput(f"{name} is larger than {LONGEST >> 20} MiB", todo="name a runbook: a page or a script")
     if not data.strip():
         raise NotARunbook(f"{name} is no runbook: it is empty", todo="name a page or a script with commands")
     if data.lstrip()[:9].lower().startswith((b"<!doctype", b"<html")):
-        for element in (b"head", b"script", b"style", b"svg", b"nav", b"footer"):  # no text, and often one long line
+        # These elements hold no runbook text, and are often one very long line.
+        for element in (b"head", b"script", b"style", b"svg", b"nav", b"footer"):
             kept, at, closing = [], 0, b"</" + element + b">"
             while (start := data.find(b"<" + element, at)) >= 0 and (end := data.find(closing, start)) >= 0:
                 kept += [data[at:start], b"\n" * data.count(b"\n", start, end)]
@@ -102,8 +104,10 @@ def decode(data: bytes, name: str) -> str:
 
 
 def wrong_for_bash(data: bytes, text: str, name: str) -> tuple[int, str] | None:
-    """(line, in words) of what bash can't take in a script as it is saved, though an editor shows nothing of it; None
-    for a page, which nobody runs."""
+    """Return (line, description) if a script's encoding or line endings would break bash. Editors hide these.
+
+    Return None if there is no such problem or the file is not a script.
+    """
     if not is_shell(text, name):
         return None
     if data.startswith((BOM_UTF16_LE, BOM_UTF16_BE)):
@@ -119,7 +123,7 @@ def is_shell(text: str, name: str) -> bool:
 
 
 def command_of(path: Path, content: str) -> list[str]:
-    """How a script is run, in the sandbox; [] for a page."""
+    """Return the command line that runs a script in the sandbox, or [] for a runbook."""
     if script_in(content, path.name):
         return ["bash", f"/script/{path.name}"]
     if content.startswith("#!"):
@@ -128,14 +132,17 @@ def command_of(path: Path, content: str) -> list[str]:
         program = {"python": "python3", "sh": "sh", "dash": "sh"}.get(Path(name).name, Path(name).name)
         return [program, f"/script/{path.name}"]
     if path.suffix == ".mk" or path.name.lower() in ("makefile", "gnumakefile"):
-        return ["make", f"--file=/script/{path.name}"]  # its first target
+        return ["make", f"--file=/script/{path.name}"]  # Runs the first target.
     known = {".sh": "bash", ".bash": "bash", ".py": "python3", ".yml": "ansible-playbook", ".yaml": "ansible-playbook"}
     return [known[path.suffix], f"/script/{path.name}"] if path.suffix in known else []
 
 
 def called(path: Path, content: str) -> tuple[dict[str, Path], dict[str, str]]:
-    """(paths, texts of the files) below the directory of ``path`` that ``content`` names, or that such a file names: a
-    library, manifests, a role. A playbook has its variables and its inventory too. Hidden files are left out."""
+    """Return the paths and contents of the files below the directory of ``path`` that ``content`` refers to.
+
+    References are followed transitively, for example to libraries, manifests and roles. A playbook also gets its
+    variables and inventory. Hidden files are skipped.
+    """
     root = path.resolve().parent
     root = root.parents[1] if root.parts[-2:] == (".github", "workflows") else root
     there = {one.name for one in root.iterdir() if not one.name.startswith(".")} - {path.name}
@@ -160,7 +167,7 @@ def called(path: Path, content: str) -> tuple[dict[str, Path], dict[str, str]]:
 
 
 def moved(text: str, names: Iterable[str]) -> str:
-    """``text`` with the paths of the files beside it, such as /opt/ovn/restart.sh, as they are where it runs."""
+    """Rewrite absolute paths of the files ``names``, such as /opt/ovn/restart.sh, to their location in /script."""
     known = "|".join(map(re.escape, names)) or r"\0"
     places = r"(?<![\w./})\"-])/(?:opt|srv|root|home|usr/local|etc)(?:/[\w.-]+)*?"
     return re.sub(rf"{places}/({known})(?![\w.-])", r"/script/\1", text)

@@ -1,4 +1,4 @@
-"""Rules, findings, and what a rule can look at."""
+"""The types for lint rules, their findings and their input."""
 
 from __future__ import annotations
 
@@ -18,13 +18,20 @@ ERROR, WARNING, NOTE = "error", "warning", "note"
 MEMBERSHIP = ("remove", "add", "replace")
 REPAIR, RECOVERY = "repair", "recover"
 _WRITES = re.compile(r"kubectl .*\b(?:apply|patch|edit|replace|create)\b|\bhelm\b|\bansible|^\S+\.(?:sh|bash|py)\b")
-"""Commands that may write any object."""
+"""Commands that may modify any object."""
 
 
 @dataclass(frozen=True, slots=True)
 class Finding:
-    """``rule`` and ``level`` say what and how bad, ``seen`` what was found at ``line`` (from 1), ``why`` what comes of
-    it, ``fact`` the address of a public page or file to read about it, ``fix`` what to write instead."""
+    """A violation of a lint rule.
+
+    Attributes:
+        line: The 1-based line number.
+        seen: The problem that was found.
+        why: The consequence of the problem.
+        fact: The URL or path of a public reference.
+        fix: The suggested correction.
+    """
 
     rule: str
     level: str
@@ -38,7 +45,7 @@ class Finding:
 
 @dataclass(frozen=True, slots=True)
 class Looked:
-    """A runbook and the cluster that it is bound to."""
+    """The input of a rule: a runbook and the cluster that it is bound to."""
 
     book: Runbook
     view: ClusterView
@@ -53,7 +60,7 @@ class Looked:
 
     @property
     def leaver(self) -> str:
-        """The address that leaves; "" if none does."""
+        """The address of the departing member, or "" if there is none."""
         plan = self.book.exported
         if plan is not None:
             return plan.old.address if plan.old is not None else ""
@@ -61,7 +68,7 @@ class Looked:
 
     @property
     def newcomer(self) -> str:
-        """The address that comes in; "" if none does."""
+        """The address of the joining member, or "" if there is none."""
         plan = self.book.exported
         if plan is not None:
             return plan.new.address if plan.new is not None else ""
@@ -71,36 +78,36 @@ class Looked:
 
     @property
     def end(self) -> int:
-        """The line at which missing steps are reported: the last one."""
+        """The line of the last step, at which missing steps are reported."""
         return self.book.steps[-1].line if self.book.steps else self.book.line
 
     @property
     def writes_elsewhere(self) -> bool:
-        """Whether some command writes objects in a way that can't be read from the file."""
+        """Whether a command may modify objects in a way that cannot be determined from the file."""
         return any(
             map(_WRITES.search, [one.text for one in self.book.untried] + [one.text for one in self.book.unclear])
         )
 
     def of(self, *kinds: type[S]) -> Iterator[tuple[int, int, S]]:
-        """(position, line, step) of every step of ``kinds``."""
+        """Yield (index, line, step) for each step of the given ``kinds``."""
         return ((at, one.line, one.step) for at, one in enumerate(self.book.steps) if isinstance(one.step, kinds))
 
     def before(self, at: int, *kinds: type[Step]) -> bool:
-        """Whether any step of ``kinds`` comes before position ``at``."""
+        """Return whether a step of the given ``kinds`` precedes index ``at``."""
         return any(isinstance(step, kinds) for step in self.steps[:at])
 
     def node_ips(self) -> Iterator[tuple[int, int, SetEnv]]:
-        """Every change of ovn-central's own list."""
+        """Yield (index, line, step) for each change of ovn-central's NODE_IPS."""
         return (found for found in self.of(SetEnv) if (found[2].workload, found[2].variable) == (CENTRAL, "NODE_IPS"))
 
 
 Found = Iterator[tuple[int, str]]
-"""(line, what was seen)."""
+"""The (line, problem) pairs that a check yields."""
 
 
 @dataclass(frozen=True, slots=True)
 class Rule:
-    """A rule. ``check`` yields what it finds; the other texts are the same for every finding."""
+    """A lint rule. ``check`` yields the violations, and the other fields are the same for every finding."""
 
     id: str
     level: str
@@ -109,16 +116,16 @@ class Rule:
     fix: str
     check: Callable[[Looked], Found]
     verbs: tuple[str, ...] = MEMBERSHIP
-    """The procedures that it speaks of."""
+    """The kinds of procedure to which the rule applies."""
     hazards: tuple[int, ...] = ()
-    """Numbers of the known mistakes that it finds (``scenarios/corpus``)."""
+    """The numbers of the known hazards that the rule detects (see ``scenarios/corpus``)."""
 
     def finding(self, file: str, line: int, seen: str) -> Finding:
         return Finding(self.id, self.level, file, line, seen, self.why, self.fact, self.fix)
 
 
 AS_EXPORTED = "leave the steps as they were exported, or make the plan anew with `ovnswap plan`"
-"""The fix for each rule about exported plans."""
+"""The default fix, which the rules for exported plans use."""
 
 
 TEXTS = page_sections(__package__, "rules.md")
@@ -132,6 +139,6 @@ def rule(
     verbs: tuple[str, ...] = MEMBERSHIP,
     hazards: tuple[int, ...] = (),
 ) -> Rule:
-    """The rule whose texts rules.md has."""
+    """Build a rule with the explanation, source and fix from its section of rules.md."""
     told = TEXTS[name]
     return Rule(name, level, told["Why"], told["Source"], told.get("Fix", AS_EXPORTED), check, verbs, hazards)

@@ -1,4 +1,4 @@
-"""What each rule looks for. A check yields the line and what was seen there."""
+"""The implementations of the lint rules. Each check yields (line, problem) pairs."""
 
 from __future__ import annotations
 
@@ -16,11 +16,11 @@ from harness.procedures.planning import lookup
 from harness.util.tagged_text import tag
 
 NOTICED = 60.0
-"""Seconds after which Kubernetes has noticed that a kicked pod is not Ready: 45 s of probes, and some slack."""
+"""The seconds until Kubernetes marks a kicked member's pod NotReady: 45 s of probes plus a margin."""
 
 
 def _kicks(looked: Looked) -> list[tuple[int, int, Database, str]]:
-    """(position, line, database, host) of every kick."""
+    """Return (index, line, database, host) for each step that removes a member."""
     return [
         (at, line, step.database, host_of(step.address))
         for at, line, step in looked.of(steps.Step)
@@ -69,12 +69,12 @@ def unconfirmed(looked: Looked) -> Found:
 
 
 def _scales(looked: Looked) -> list[tuple[int, int, steps.Scale]]:
-    """(position, line, step) of every change of ovn-central's replicas."""
+    """Return (index, line, step) for each change of ovn-central's replica count."""
     return [found for found in looked.of(steps.Scale) if found[2].workload == CENTRAL]
 
 
 def _scales_down(looked: Looked) -> Iterator[tuple[int, int, steps.Scale]]:
-    """(position, line, step) of every change that takes a replica of ovn-central away, in a removal."""
+    """Yield (index, line, step) for each scale-down of ovn-central in a removal or replacement."""
     replicas = lookup.central(looked.view).replicas
     for at, line, step in _scales(looked) if looked.removes else ():
         if step.replicas < replicas:
@@ -83,7 +83,7 @@ def _scales_down(looked: Looked) -> Iterator[tuple[int, int, steps.Scale]]:
 
 
 def _leaver_noticed(looked: Looked, at: int) -> bool:
-    """Whether Kubernetes knows at position ``at`` that the leaver's pod is the one to end."""
+    """Return whether, at index ``at``, Kubernetes would pick the departing member's pod for deletion."""
     slept = sum(step.seconds for step in looked.steps[:at] if isinstance(step, steps.Sleep))
     deleted = any(isinstance(step, steps.DeletePod) and step.address == looked.leaver for step in looked.steps[:at])
     return looked.before(at, steps.AwaitNotReady) or slept >= NOTICED or (deleted and looked.before(at, steps.Unlabel))
@@ -115,7 +115,7 @@ def no_scale(looked: Looked) -> Found:
 
 
 def _paused(looked: Looked, at: int) -> bool:
-    """Whether ovn-central's rollout is paused at position ``at``."""
+    """Return whether ovn-central's rollout is paused at index ``at``."""
     held = lookup.central(looked.view).paused
     for step in looked.steps[:at]:
         if isinstance(step, steps.PauseRollout | steps.ResumeRollout) and step.workload == CENTRAL:
@@ -168,13 +168,14 @@ def node_ips_wrong(looked: Looked) -> Found:
 
 
 def stall(looked: Looked) -> Found:
-    """Find steps at which the forecast has no majority, because an unwatched rollout restarts members."""
+    """Find steps that are forecast to lose quorum because an uncontrolled rollout or eviction restarts members."""
     now = Forecast.of(looked.view)
     for at, one in enumerate(looked.book.steps):
         impact = one.step.impact(now)
         during = min(impact.during.of_database(database).margin for database in DATABASES)
         restarts = steps.SetEnv | steps.DeletePod | steps.Drain | steps.RestartRollout | steps.UpgradeChart
-        # In a replacement the rollout begins with the leaver's pod, and the newcomer votes before the next one ends.
+        # In a replacement, the rollout starts with the old member's pod, and the new member votes before the next pod
+        # stops.
         filled = looked.book.newcomer and looked.before(at, steps.Label) and _leaver_noticed(looked, at)
         if during < 0 and isinstance(one.step, restarts) and not _paused(looked, at) and not filled:
             members = max(len(now.of_database(database).members) for database in DATABASES)
@@ -192,7 +193,7 @@ def no_rollout_status(looked: Looked) -> Found:
 
 
 def _cleared(looked: Looked) -> list[tuple[int, int, str]]:
-    """(position, line, node) of every removal of files by a step that does not check by itself."""
+    """Return (index, line, node) for each step that removes files without its own safety check."""
     return [
         (at, line, step.node)
         for at, line, step in looked.of(steps.Step)
@@ -212,9 +213,9 @@ def files_early(looked: Looked) -> Found:
         if missing:
             yield line, f"the files on {name} go while it is a member of {' and '.join(missing)}"
         elif looked.book.verb == REPAIR:
-            continue  # its pod runs: the server has left, and is restarted
+            continue  # In a repair, the pod keeps running. Its server has left the cluster and is restarted.
         elif looked.book.newcomer and looked.before(at, steps.RolloutStatus, steps.DeletePod):
-            continue  # a replacement needs no scale: the rollout has ended the leaver's pod
+            continue  # A replacement needs no scale-down, because the rollout has stopped the old member's pod.
         elif not any(position < at for position, _, _ in _scales(looked)):
             yield line, f"the files on {name} go while its pod may run"
 
@@ -263,7 +264,7 @@ def add_before_health(looked: Looked) -> Found:
 
 
 def unseen_id(looked: Looked) -> Found:
-    """The id that is kicked is read from this database's status, not from the other's."""
+    """Check that a database's status, which shows the server ID, is displayed before a kick from that database."""
     seen: set[Database] = set()
     for one in looked.book.steps:
         if isinstance(one.step, steps.ShowStatus | steps.CheckStatus | steps.ConfirmKicked | steps.ConfirmJoined):
@@ -312,7 +313,7 @@ def no_backup(looked: Looked) -> Found:
 
 
 def first_stays(looked: Looked) -> Found:
-    """The addresses that stay keep their order."""
+    """Check that the remaining addresses keep their order in NODE_IPS."""
     before = lookup.node_ips(looked.view)
     for _, line, step in looked.node_ips():
         kept = [address for address in step.addresses if address in before]
@@ -365,8 +366,10 @@ def all_members_end(looked: Looked) -> Found:
 
 
 def old_files(looked: Looked) -> Found:
-    """Members that keep the files of the cluster that is built anew elsewhere. As many come back as there are replicas
-    in the end."""
+    """Find members that keep the old cluster's files when the database is rebuilt on another node.
+
+    The final replica count determines how many members restart.
+    """
     members = looked.view.labelled()
     replicas = [step.replicas for _, _, step in looked.of(steps.Scale) if step.workload == CENTRAL]
     if any(one.why == UNPLACED for one in looked.book.untried):

@@ -1,8 +1,7 @@
-"""The rules for plans that were exported and then changed. Each is about some kinds of steps.
+"""Lint rules for exported plans that were edited. Each rule covers certain kinds of step.
 
-A step that is missing, new, or at another place is a change, unless it makes no difference: looks may be repeated, a
-step that was just done may be done again, what was done before may be left out, and steps may change places that have
-nothing to do with each other.
+A missing, added or moved step is reported unless the edit has no effect. It is allowed to repeat a read-only step or
+the previous step, to omit a step whose value is already set, and to swap independent steps.
 """
 
 from __future__ import annotations
@@ -44,27 +43,27 @@ from harness.procedures.steps.projection import interchangeable
 
 MISSING, MOVED, NEW = "missing", "moved", "new"
 _OTHER = Step.changed
-"""The rule for steps that have none of their own, and for plans that change no membership."""
+"""The fallback rule for steps without a specific rule, and for plans that do not change membership."""
 
 
 class Change(NamedTuple):
-    """``step`` is missing, moved, or new in the plan, as can be seen at ``line``."""
+    """A step that is missing, moved or new compared with the exported plan, reported at ``line``."""
 
     kind: str
     line: int
     step: Step
     seen: str
     is_first: bool = False
-    """Whether the plan begins with it."""
+    """Whether it is the first step of the exported plan."""
 
 
 def changes(looked: Looked) -> Iterator[Change]:
-    """What was changed since the export; nothing for what is no exported plan."""
+    """Yield the edits made since the export. Yield nothing if the runbook is not an exported plan."""
     plan, steps = looked.book.exported, looked.steps
     order = plan.exported_steps if plan is not None else None
     if plan is not None and order is None:
-        # Pages of earlier releases do not have their order. For these the plan is made anew, unless it had another
-        # order then, in which a pod was kept for last.
+        # Exports from earlier releases do not store their original steps, so regenerate the plan. Skip the comparison
+        # if the export used the older order, which kept one pod for last.
         with suppress(BadInput):
             order = make(Wanted.like(plan), looked.view, lambda name: None).steps
         if [any(isinstance(step, KeepPodForLast) for step in one) for one in (steps, order or ())] == [True, False]:
@@ -73,8 +72,9 @@ def changes(looked: Looked) -> Iterator[Change]:
         return
     lines = [written.line for written in looked.book.steps] + [looked.end]
     blocks = SequenceMatcher(None, steps, order, autojunk=False).get_matching_blocks()
-    kept = {block.b + more: block.a + more for block in blocks for more in range(block.size)}  # still in their order
-    moved: dict[int, int] = {}  # steps that are at another place: number in the plan -> place in the file
+    # Steps that kept their relative order.
+    kept = {block.b + more: block.a + more for block in blocks for more in range(block.size)}
+    moved: dict[int, int] = {}  # Maps a moved step's index in the plan to its index in the file.
     for number, step in enumerate(order):
         free = [at for at, other in enumerate(steps) if other == step and at not in (*kept.values(), *moved.values())]
         if number not in kept and free:
@@ -83,7 +83,7 @@ def changes(looked: Looked) -> Iterator[Change]:
     for number, step in enumerate(order):
         if number not in places:
             if isinstance(step, SetEnv) and step in order[:number]:
-                continue  # an earlier step sets the same value
+                continue  # An earlier step sets the same value.
             place = min((places[later] for later in places if later > number), default=-1)
             yield Change(
                 MISSING, lines[place], step, f"the plan has a step before this: {step.title}", is_first=not number
@@ -91,7 +91,7 @@ def changes(looked: Looked) -> Iterator[Change]:
         elif number in moved:
             place = places[number]
             passed = [order[other] for other in places if (other < number) != (places[other] < place)]
-            # Some steps may change places, but the first look comes before any change.
+            # Some steps can be swapped, but the first check must precede every change.
             if not all(step == one or (interchangeable(step, one) and (one.read_only or number)) for one in passed):
                 seen = f"{step.title} has another place in the plan: it is step {number + 1} there"
                 yield Change(MOVED, lines[place], step, seen, is_first=not number)

@@ -1,4 +1,4 @@
-"""Findings of a lint as text, JSON and SARIF 2.1.0."""
+"""Format lint findings as text, JSON and SARIF 2.1.0."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from harness.util.quoting import clean
 
 
 def lines(books: Sequence[Runbook], found: Sequence[Finding]) -> list[str]:
-    """One line for each finding, ``file:line: level: ID``, with why and what to do below it, and a count."""
+    """Return the text report: a summary per procedure, each finding with its reason and fix, and the totals."""
     out = []
     for book in books:
         about = f"{book.verb} {book.node.name}" + (f" by {book.newcomer.name}" if book.newcomer else "")
@@ -36,7 +36,7 @@ def lines(books: Sequence[Runbook], found: Sequence[Finding]) -> list[str]:
 
 
 def as_data(books: Sequence[Runbook], found: Sequence[Finding]) -> dict[str, Any]:
-    """The same as plain data."""
+    """Return the procedures and findings as JSON data."""
     return {
         "apiVersion": API_VERSION,
         "kind": "Lint",
@@ -50,7 +50,7 @@ def as_data(books: Sequence[Runbook], found: Sequence[Finding]) -> dict[str, Any
 
 
 def sarif(found: Sequence[Finding]) -> dict[str, Any]:
-    """SARIF 2.1.0, as code hosts show it beside the lines of a change."""
+    """Return the findings as SARIF 2.1.0, which code hosting sites display inline in a diff."""
     ids = [rule.id for rule in RULES] + list(LINES)
     rules = [
         {

@@ -1,4 +1,4 @@
-"""The rules for runbooks, as a table."""
+"""The table of lint rules for runbooks, and the function that applies them."""
 
 from __future__ import annotations
 
@@ -68,29 +68,30 @@ LINES = {
     name: (level, TEXTS[name]["Why"])
     for name, level in ((UNCLEAR, ERROR), (FAILS, ERROR), (UNTRIED, WARNING), (WAITS, WARNING))
 }
-"""Findings about single lines, whatever the procedure: level, and title."""
+"""The level and title of each finding about a single line. These apply to every kind of procedure."""
 WRITTEN_ELSEWHERE = ("LABEL-KEPT", "NO-SCALE", "REPLICAS", "NODE-IPS", "CLIENTS-FORGOTTEN", "NO-ROLLOUT-STATUS")
-"""Rules about missing steps that are not applied if a command that can't be tried may have done them."""
+"""Rules about missing steps, which are skipped if a command with an unknown effect may perform those steps."""
 
 
 CERTAIN = (
     *("CHART-LATER", "CLIENTS-AT-ONCE", "FILES-WRONG-NODE", "FIRST-MOVED", "LABEL-RETURNS", "MEMBERS-AT-ONCE"),
     *("NEW-FIRST", "SAVED-FOR-WINDOWS", "SLEEP", "STALL", "WRONG-SERVER"),
 )
-"""Rules about what a command does, which hold whatever a line that is not understood does. Others miss a step, which
-that line may be."""
+"""Rules that apply even if a line is not understood, because they check what a recognized command does.
+
+The other rules report a missing step, which the unrecognized line might perform.
+"""
 
 
 CAUSES = (
     *("CLIENTS-FORGOTTEN", "ENV-BEFORE-SCALE", "FILES-WRONG-NODE", "LABEL-KEPT", "NO-KICK", "NO-SCALE", "NODE-GONE"),
     *("NODE-IPS", "ONE-DATABASE", "REPLICAS", "SCALE-EARLY", "WRONG-SERVER"),
 )
-"""Rules about mistakes that do harm without any fault. Their line is the cause of a run that goes wrong after it."""
+"""Rules for mistakes that cause damage without any fault. A later failure of a run is attributed to their line."""
 
 
 def lint(book: Runbook, view: ClusterView) -> tuple[Finding, ...]:
-    """What is certainly wrong with one procedure, in the order of its lines; what is not understood is an error as
-    well."""
+    """Return the findings for one procedure, sorted by line. A line that is not understood is also an error."""
     looked = Looked(replace(book, steps=tuple(_as_done(book, view))), view)
     found = [*unclear_findings(book.name, book.unclear, as_it_is(book.name) if book.exported is None else "")]
     for other in book.untried:
@@ -105,7 +106,8 @@ def lint(book: Runbook, view: ClusterView) -> tuple[Finding, ...]:
         if unsure and one.id not in CERTAIN:
             continue
         found += [one.finding(book.name, line, seen) for line, seen in one.check(looked)]
-    return tuple(sorted(dict.fromkeys(found), key=lambda finding: finding.line))  # a loop has a line several times
+    # Deduplicate, because a loop repeats its lines.
+    return tuple(sorted(dict.fromkeys(found), key=lambda finding: finding.line))
 
 
 def unclear_findings(name: str, lines: Iterable[Unclear], alternative: str = "") -> Iterator[Finding]:
@@ -123,7 +125,7 @@ def unclear_findings(name: str, lines: Iterable[Unclear], alternative: str = "")
 
 
 def _as_done(book: Runbook, view: ClusterView) -> Iterator[Written]:
-    """The steps, and behind each upgrade of the chart the lists and replicas that it writes from MASTER_NODES."""
+    """Yield the steps, following each chart upgrade with the replica count and lists that MASTER_NODES sets."""
     for one in book.steps:
         yield one
         if not isinstance(one.step, UpgradeChart) or not one.step.addresses:
@@ -136,5 +138,5 @@ def _as_done(book: Runbook, view: ClusterView) -> Iterator[Written]:
 
 
 def of_line(name: str, file: str, line: int, seen: str, fix: str, why: str = "") -> Finding:
-    """A finding of :data:`LINES`. Without ``why`` its title says that."""
+    """Build a finding for one of the :data:`LINES` rules. ``why`` defaults to the rule's title."""
     return Finding(name, LINES[name][0], file, line or 1, seen, why or LINES[name][1], "docs/runbooks.md", fix)
