@@ -1,6 +1,6 @@
-"""The small programs that every machine has: files, text, and what a shell's scripts lean on.
+"""Common Unix file tools, text tools and shell builtins for the lab's shell.
 
-Each knows the options that people use in runbooks.
+Each program supports the options that are common in runbooks.
 """
 
 from __future__ import annotations
@@ -29,15 +29,18 @@ from harness.addons.lab.shell.filesystem import NoFile, as_bytes
 from harness.addons.lab.shell.interpreter import Call, Ended, Input, LoopControl, Program, Returned, Shell, Unknown
 
 DISK = 100 << 20
-"""KiB of each node's disk."""
+"""The disk size of each node, in KiB."""
 
 GZIPPED = b"\x1f\x8b"
-"""How such a file begins."""
+"""The magic number of a gzip file."""
 
 
 def parted(words: list[str], valued: str = "", plain: str | None = None) -> tuple[dict[str, str], list[str]]:
-    """(options by their letter or long name, the other words). ``valued`` are letters that take a value; the values of
-    a repeated one are lines. Raises :class:`Unknown` for other options than these and ``plain``, if that is given."""
+    """Split arguments into options, keyed by letter or long name, and positional arguments.
+
+    ``valued`` lists the letters that take a value. The values of a repeated option are joined with newlines. If
+    ``plain`` is given, raise :class:`Unknown` for any option that is in neither ``valued`` nor ``plain``.
+    """
     options: dict[str, str] = {}
     rest: list[str] = []
     left = iter(words)
@@ -116,7 +119,7 @@ async def rm(call: Call) -> int:
 
 
 async def mv(call: Call) -> int:
-    """And cp."""
+    """Implement ``mv`` and ``cp``."""
     options, paths = parted(call.words, valued="t")
     target = options["t"] if "t" in options else paths.pop() if len(paths) > 1 else ""
     if not target or not paths:
@@ -160,7 +163,7 @@ async def touch(call: Call) -> int:
 
 
 async def stat(call: Call) -> int:
-    """Whose a file is: the same for all."""
+    """Implement ``stat -c %u:%g``. All files have the same owner."""
     options, paths = parted(call.words, valued="c")
     if options != {"c": "%u:%g"}:
         raise Unknown(f"stat {' '.join(call.words)}: not in this lab")
@@ -183,7 +186,7 @@ async def mktemp(call: Call) -> int:
 
 
 async def find(call: Call) -> int:
-    """``find PATH [-mindepth N] [-maxdepth N] [-name PATTERN] [-exec ... {} +|;]``."""
+    """Implement ``find PATH [-mindepth N] [-maxdepth N] [-name PATTERN] [-type TYPE] [-exec ... {} +|;]``."""
     words, start = list(call.words), []
     while words and not words[0].startswith("-"):
         start.append(words.pop(0))
@@ -219,7 +222,7 @@ def _below(call: Call, path: str, depth: int, given: Mapping[str, str]) -> list[
 
 
 async def tar(call: Call) -> int:
-    """What ``kubectl cp`` asks for: ``tar cf - PATH`` and ``tar -xmf - -C PATH``."""
+    """Implement the forms that ``kubectl cp`` uses: ``tar cf - PATH`` and ``tar -xmf - -C PATH``."""
     words = [word if word.startswith("-") or number else f"-{word}" for number, word in enumerate(call.words)]
     options, paths = parted(words, valued="fC")
     files = call.shell.files
@@ -250,7 +253,7 @@ async def tar(call: Call) -> int:
 
 
 async def _input(call: Call, paths: list[str]) -> bytes:
-    """Of the files, or of whatever is piped in. Raises NoFile, with the file's name."""
+    """Read and concatenate the files, or read standard input. Raise NoFile with the name of an unreadable file."""
     found = b""
     for path in paths or ["-"]:
         try:
@@ -299,7 +302,7 @@ _SED = re.compile(
 
 
 async def sed(call: Call) -> int:
-    """``s``, ``p``, ``d`` and ``q``, each with its addresses."""
+    """Implement the sed commands ``s``, ``p``, ``d`` and ``q``, with addresses."""
     options, rest = parted(call.words, "e", "nEri")
     script = options["e"] if "e" in options else rest.pop(0)
     commands, made = [*_SED.finditer(script)], partial(regex, extended=bool({"E", "r"} & options.keys()))
@@ -371,11 +374,14 @@ _JQ = re.compile(
     "add|all|and|any|as|contains|elif|else|empty|end|endswith|first|from_entries|has|if|index|join|keys|last|length|map"
     "|max|min|not|null|or|select|sort|sort_by|split|startswith|test|then|to_entries|tonumber|tostring|true|false|unique"
 )
-"""Words of jq that read no file and no variable of this machine, and that come to an end."""
+"""The allowed jq keywords and builtins. They always terminate, and cannot read the host's files or environment."""
 
 
 async def jq(call: Call) -> int:
-    """By jq's own library, which nothing can interrupt: so only short programs, whose values can't grow much."""
+    """Run a filter with the jq library.
+
+    The library cannot be interrupted, so only short filters whose values cannot grow much are accepted.
+    """
     words, given = list(call.words), dict[str, object]()
     while flag := next((word for word in words if word in ("--arg", "--argjson")), ""):
         _, name, value = (words.pop(at) for at in [words.index(flag)] * 3)
@@ -398,7 +404,7 @@ async def jq(call: Call) -> int:
 
 
 async def cut(call: Call) -> int:
-    """``-c LIST``, or ``-f LIST`` with ``-d``."""
+    """Implement ``cut -c LIST`` and ``cut -f LIST [-d DELIMITER]``."""
     options, paths = parted(call.words, "cdf", "")
     sign = "" if "c" in options else options.get("d", "\t")
     ranges = [one.partition("-") for one in (options.get("c") or options.get("f", "")).split(",")]
@@ -411,7 +417,7 @@ async def cut(call: Call) -> int:
 
 
 async def head(call: Call) -> int:
-    """And tail."""
+    """Implement ``head`` and ``tail``."""
     options, paths = parted([re.sub(r"^-(\d+)$", r"-n\1", word) for word in call.words], "nc", "q")
     given, is_head = options.get("c") or options.get("n") or "10", call.name == "head"
     count = int(given)
@@ -484,7 +490,7 @@ async def tr(call: Call) -> int:
 
 
 async def checksum(call: Call) -> int:
-    """sha256sum and md5sum."""
+    """Implement ``sha256sum`` and ``md5sum``."""
     for path in parted(call.words)[1] or ["-"]:
         content = await _input(call, [path])
         call.say(f"{hashlib.new(call.name.removesuffix('sum'), content).hexdigest()}  {path}\n")
@@ -492,7 +498,7 @@ async def checksum(call: Call) -> int:
 
 
 async def zipped(call: Call) -> int:
-    """``gzip -c``, and ``gzip -dc``."""
+    """Implement ``gzip -c`` and ``gzip -dc``."""
     options, paths = parted(call.words)
     if paths and "c" not in options:
         raise Unknown("gzip without -c: not in this lab")
@@ -508,7 +514,7 @@ async def zipped(call: Call) -> int:
 
 
 async def gunzip(call: Call) -> int:
-    """``gunzip FILE.gz``."""
+    """Implement ``gunzip FILE.gz``."""
     files = call.shell.files
     for path in parted(call.words)[1]:
         content = await _input(call, [path])
@@ -520,7 +526,7 @@ async def gunzip(call: Call) -> int:
 
 
 async def df(call: Call) -> int:
-    """Half of each disk is free."""
+    """Implement ``df``. Every disk is reported as half full."""
     options, paths = parted(call.words, valued="B")
     if options.get("output") == "avail":
         return call.lines(["Avail", DISK // 2 // int(options.get("B", "1K").removesuffix("K"))])
@@ -530,7 +536,7 @@ async def df(call: Call) -> int:
 
 
 async def du(call: Call) -> int:
-    """Of files, in KiB."""
+    """Implement ``du`` for files, with sizes in KiB."""
     for path in parted(call.words)[1]:
         try:
             content = await _input(call, [path])
@@ -547,7 +553,7 @@ async def base64_(call: Call) -> int:
     return 0
 
 
-# -- the shell's own --------------------------------------------------------------------------------------------------
+# -- shell builtins ---------------------------------------------------------------------------------------------------
 
 
 async def echo(call: Call) -> int:
@@ -570,7 +576,7 @@ async def printf(call: Call) -> int:
 
 
 async def read(call: Call) -> int:
-    """And mapfile."""
+    """Implement ``read``, ``mapfile`` and ``readarray``."""
     is_line, shell, source = call.name == "read", call.shell, call.streams.read
     options, names = parted(call.words, "apnt" * is_line, "rst")
     line, end, rest = (content := await source()).partition(b"\n")
@@ -647,7 +653,7 @@ async def set_(call: Call) -> int:
 
 
 async def exit_(call: Call) -> int:
-    """And return."""
+    """Implement ``exit`` and ``return``."""
     raise (Ended if call.name == "exit" else Returned)(int(call.words[0]) % 256 if call.words else call.shell.last)
 
 
@@ -660,7 +666,7 @@ async def exec_(call: Call) -> int:
 
 
 async def command(call: Call) -> int:
-    """``command``, ``which`` and ``type``."""
+    """Implement ``command``, ``builtin``, ``which`` and ``type``."""
     names = parted(call.words)[1]
     if call.name in ("command", "builtin") and call.words[0] != "-v":
         return await call.shell.call(call.words, call.streams, functions=False)
@@ -701,7 +707,10 @@ _VALUED = (["-I"], ["-n"], ["-L"])
 
 
 async def sudo(call: Call) -> int:
-    """And others that only run the command behind them: everybody is root here, and alone."""
+    """Implement ``sudo``, ``env``, ``flock`` and similar wrappers by running the wrapped command.
+
+    Privileges and locks are not needed, because the script is the only user and runs as root.
+    """
     words, inner = call.words, call.shell.sub()
     valued = ("-u", "-g", "-w", "-E") if call.name == "flock" else ("-u", "-g") if call.name == "sudo" else ("-n",)
     while words and (words[0].startswith("-") or "=" in words[0]):
@@ -727,7 +736,7 @@ async def shift(call: Call) -> int:
 
 
 async def basename(call: Call) -> int:
-    """And dirname, realpath and readlink -f."""
+    """Implement ``basename``, ``dirname``, ``realpath`` and ``readlink -f``."""
     path, *end = parted(call.words)[1]
     if call.name == "basename":
         return call.lines([posixpath.basename(path.rstrip("/")).removesuffix("".join(end))])
@@ -735,7 +744,7 @@ async def basename(call: Call) -> int:
 
 
 async def source(call: Call) -> int:
-    """And eval."""
+    """Implement ``source`` and ``eval``."""
     if call.name == "eval":
         return await call.shell.include(" ".join(call.words), call.streams)
     if not call.shell.files.is_file(call.words[0]):
@@ -748,7 +757,7 @@ async def source(call: Call) -> int:
 
 
 async def inner_shell(call: Call) -> int:
-    """``sh -c TEXT [NAME [WORDS]]``, ``sh FILE``, or a script that is piped in."""
+    """Start a child shell for ``sh -c TEXT [NAME [ARGUMENTS]]``, ``sh FILE`` or a script on standard input."""
     words, flags, origin, outer = list(call.words), "", ("", 0), call.shell
     while words and re.fullmatch(r"-[a-z]+|--|pipefail", words[0]) and "c" not in flags:
         flags += words.pop(0).replace("pipefail", "P")
@@ -771,7 +780,7 @@ async def inner_shell(call: Call) -> int:
 
 
 def usual(sleep: Sleep, host: str, date: Callable[[], str]) -> dict[str, Program]:
-    """The programs of a container on the node ``host``."""
+    """Return the standard programs of a container on the node ``host``, by name."""
 
     async def wait(call: Call) -> int:
         found = re.fullmatch(r"(\d*\.?\d+)([smhd]?)|infinity", call.words[0] if call.words else "")

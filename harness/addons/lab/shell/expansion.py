@@ -1,7 +1,7 @@
-"""The words of a shell command as they are when it runs (bash(1), EXPANSION).
+"""Expand the words of a shell command (bash(1), EXPANSION).
 
-A word is first made into one text in which each sign that quotes have made plain stands as a private character. Braces,
-gaps between fields and stars are then found in that text.
+Each word is first converted to a string in which quoted special characters are replaced by private-use characters.
+Brace expansion, field splitting and globbing then operate on that string.
 """
 
 from __future__ import annotations
@@ -21,20 +21,20 @@ from harness.addons.lab.shell.filesystem import Files
 _PLAIN = {ord(sign): 0xF000 + ord(sign) for sign in "*?[]{},\\^$.|+()/"}
 _NO_BRACES = {ord(sign): _PLAIN[ord(sign)] for sign in "{},"}
 _GAP, _QUOTES = "\uf100", "\uf101"
-"""Between two fields; and where quotes were, so that an empty word stays one."""
+"""Markers for a field boundary and for quotes. The quote marker preserves an empty quoted word."""
 _SHOWN = {private: chr(sign) for sign, private in _PLAIN.items()} | {ord(_GAP): " ", ord(_QUOTES): ""}
 _PARAMETER = re.compile(r"([#!]?)(\w+|[@*#?$!-])(?:\[(.*?)\])?(?:(:?[-=+?]|:|%%?|##?|//?|\^\^|,,)(.*))?", re.DOTALL)
 _BRACES = re.compile(r"\{(?:([^{}]*,[^{}]*)|(\d{1,4})\.\.(\d{1,4}))\}")
 MOST = 10_000
-"""Words that braces may make."""
+"""The maximum number of words that one brace expansion produces."""
 
 
 class Unset(Exception):
-    """``${NAME:?}``, or ``set -u``: the shell ends."""
+    """An unset variable was expanded with ``${NAME:?}`` or under ``set -u``, which exits the shell."""
 
 
 class Scope(Protocol):
-    """What words need of a shell."""
+    """The part of a shell that word expansion needs."""
 
     files: Files
     variables: dict[str, str]
@@ -51,7 +51,10 @@ def shown(text: str) -> str:
 
 
 def pattern(text: str, *, stars: bool = True) -> str:
-    """What :meth:`Words.marked` gave, as a regular expression: of a pattern with ``stars``, or of one that is one."""
+    """Convert the result of :meth:`Words.marked` to a Python regular expression.
+
+    The text is a glob pattern if ``stars`` is true, and a regular expression otherwise.
+    """
 
     def part(found: re.Match[str]) -> str:
         sign = found[0]
@@ -65,7 +68,7 @@ def pattern(text: str, *, stars: bool = True) -> str:
 
 
 class Words:
-    """``said`` runs the commands of a ``$(...)``, and returns what they print."""
+    """A word expander. ``said`` runs the commands of a ``$(...)`` and returns their output."""
 
     def __init__(self, shell: Scope, said: Callable[[Node], Awaitable[str]]) -> None:
         self._shell, self._said = shell, said
@@ -85,14 +88,14 @@ class Words:
         return found
 
     async def text(self, node: Node | None) -> str:
-        """A word as one string, as in an assignment."""
+        """Expand a word without field splitting or globbing, as in an assignment."""
         return shown(await self.marked(node, quoted=True)) if node is not None else ""
 
     async def marked(self, node: Node, *, quoted: bool = False, splits: bool = True) -> str:
         text, kind = grammar.source(node), node.type
         if kind in ("raw_string", "ansi_c_string"):
             return _QUOTES + (text[1:-1] if kind == "raw_string" else unescaped(text[2:-1])).translate(_PLAIN)
-        if re.match(r"\$\d\w", text) and kind == "simple_expansion":  # $1_db is $1, and then _db
+        if re.match(r"\$\d\w", text) and kind == "simple_expansion":  # $1_db means $1 followed by _db.
             return await self.of(f'"${{{text[1]}}}"' if quoted else f"${{{text[1]}}}") + text[2:]
         if kind in ("simple_expansion", "expansion"):
             values = await self._parameter(text[1:] if kind == "simple_expansion" else text[2:-1])
@@ -112,7 +115,7 @@ class Words:
         return _GAP.join(values).translate(_NO_BRACES | dict.fromkeys(map(ord, gaps), ord(_GAP)))
 
     async def _inside(self, node: Node, *, quoted: bool, splits: bool) -> str:
-        """Of a string, a here-document, or a word of several parts: what stands there, and the values between."""
+        """Expand a string, here-document or concatenation by joining its literal text and its expansions."""
         signs = {"string": '$`"\\\\', "heredoc_body": "$`\\\\"}.get(node.type)
         data, found, is_string = node.text or b"", "", node.type == "string"
         at, end = (data.index(b'"') + 1, len(data) - 1) if is_string else (0, len(data))
@@ -127,7 +130,7 @@ class Words:
         return found or _QUOTES * (b"@" not in data)
 
     async def of(self, text: str) -> str:
-        """:meth:`marked` of a text that is no node: the word in ``${x:-word}``, a pattern."""
+        """Apply :meth:`marked` to text that has no syntax node, such as a pattern or the word in ``${x:-word}``."""
         found = ""
         for part in re.findall(r"""'[^']*'|"(?:\\.|[^"\\])*"|\$\((?:[^()]|\([^()]*\))*\)|\$\{(?:[^{}]|\{[^{}]*\})*\}|"""
                                r"""\$'[^']*'|\$[\w#?@*]\w*|\\.|[\s\S]""", text):  # fmt: skip
@@ -150,14 +153,14 @@ class Words:
         return int(number(Machine(self._shell.variables, self._shell.spend, whole=True).value(tree)))
 
     async def key(self, name: str, index: str) -> str:
-        """Of an array's element."""
+        """Evaluate the subscript ``index`` of the array ``name`` and return the element's key."""
         if name in self._shell.by_names:
             return shown(await self.of(index))
         at = await self.sum(index)
         return str(at if at >= 0 else at + len(self._shell.arrays.get(name, ())))
 
     async def _parameter(self, text: str) -> list[str]:
-        """What stands between ``${`` and ``}``: a name, and what is made of its value."""
+        """Expand the text between ``${`` and ``}``: a parameter name and an optional operator."""
         found, shell = _PARAMETER.fullmatch(text), self._shell
         if found is None:
             raise Unknown(f"${{{text[:80]}}}: this shell does not have that")
@@ -185,7 +188,10 @@ class Words:
         return [shell.variables.get("IFS", " ")[:1].join(values)] if every != "@" else values
 
     async def _changed(self, values: list[str], how: str, more: str, first: int | None) -> list[str]:
-        """``${X%end}``, ``${X/old/new}``, ``${X:0:4}``. ``first``: the number of a list's first value."""
+        """Apply an operator such as ``${X%end}``, ``${X/old/new}`` or ``${X:0:4}``.
+
+        ``first`` is the index of a list's first value, or None for a scalar.
+        """
         if how == ":":
             start, _, length = more.partition(":")
             at, count = await self.sum(start), await self.sum(length) if length else None

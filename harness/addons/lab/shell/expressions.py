@@ -1,4 +1,4 @@
-"""Expressions as C has them, for the shell's ``$(( ))`` and for awk; and the statements of awk (POSIX, "awk")."""
+"""Parse and evaluate C-style expressions for ``$(( ))`` and awk, and awk statements (POSIX, "awk")."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from typing import Any
 Tree = tuple[Any, ...]
 Value = str | float
 LONGEST = 1 << 22
-"""Characters of a value: a few lines can double one beyond any memory."""
+"""The maximum length of a value. Without a limit, a short script could exhaust memory by doubling a value."""
 
 _TOKEN = re.compile(r'(?:[ \t]|\\\n|#.*)*("(?:\\.|[^"\\])*"|\d+\.?\d*|\w+|\+\+|--|&&|\|\||!~|[-+*/%=!<>]=|[\s\S]|$)')
 _REGEX = re.compile(r"((?:\\.|\[\^?\]?[^]]*\]|[^/\\])*)/")
@@ -24,11 +24,11 @@ _CLASSES |= {"xdigit": "0-9A-Fa-f", "lower": "a-z", "upper": "A-Z"}
 
 
 class Unknown(Exception):
-    """Something that the lab's shell, or a program in it, does not have."""
+    """A feature that the lab's shell or one of its programs does not support."""
 
 
 def regex(text: str, *, extended: bool = True) -> str:
-    """A POSIX regular expression as Python has it."""
+    """Translate a POSIX regular expression to Python syntax."""
 
     def part(found: re.Match[str]) -> str:
         sign = found[0]
@@ -43,7 +43,7 @@ def regex(text: str, *, extended: bool = True) -> str:
 
 
 def unescaped(text: str) -> str:
-    r"""With a line feed for ``\n``, and so on."""
+    r"""Replace backslash escapes such as ``\n`` with the characters that they represent."""
     signs = {"n": "\n", "t": "\t", "r": "\r", "e": "\x1b", "\\": "\\", '"': '"', "/": "/"}
     return re.sub(
         r"\\(?:(0?[0-7]{1,3})|(.))", lambda one: chr(int(one[1], 8)) if one[1] else signs.get(one[2], one[0]), text
@@ -60,7 +60,7 @@ def shown(value: Value) -> str:
 
 
 def formatted(form: str, values: list[str]) -> str:
-    """printf's ``form``, filled once; what is used is taken from ``values``."""
+    """Apply the printf format ``form`` once, and remove the consumed arguments from ``values``."""
 
     def filled(hole: re.Match[str]) -> str:
         value = values.pop(0) if values and hole[0] != "%%" else ""
@@ -74,7 +74,7 @@ def formatted(form: str, values: list[str]) -> str:
 
 
 class Parser:
-    """Makes tuples of a text: an operator, then its operands. Raises :class:`Unknown`."""
+    """A parser that builds tuples of an operator and its operands. Unsupported syntax raises :class:`Unknown`."""
 
     def __init__(self, text: str) -> None:
         self._text, self._at, self.next = text, 0, ""
@@ -94,7 +94,7 @@ class Parser:
     def expression(self, lowest: int = 0) -> Tree:
         left = self._operand()
         while _RANK.get(sign := " " if re.match(r'[\w"$(]', self.next) else self.next, -1) >= lowest:
-            if sign != " ":  # two values side by side are joined
+            if sign != " ":  # Concatenation has no operator token.
                 self.take()
             if sign == "?":
                 left = sign, left, self.expression(), self.take(":") and self.expression()
@@ -159,12 +159,14 @@ class Parser:
 
 
 class Left(Exception):
-    """awk's ``next`` or ``exit``, and the exit code."""
+    """An awk ``next`` or ``exit`` statement. The arguments are the keyword and the exit code."""
 
 
 class Machine:
-    """Works out what :class:`Parser` makes. ``whole``: numbers are integers, as in a shell. ``spend`` is told of the
-    length of each value."""
+    """An evaluator for the trees that :class:`Parser` builds.
+
+    ``whole`` selects integer division, as in a shell. ``spend`` is called with the length of each computed value.
+    """
 
     def __init__(self, variables: MutableMapping[str, Any], spend: Callable[[int], None], *, whole: bool) -> None:
         self.variables, self._spend, self._whole = variables, spend, whole
@@ -182,7 +184,7 @@ class Machine:
         return bool(number(value) if _NUMBER.fullmatch(str(value)) else value)
 
     def text(self, tree: Tree) -> str:
-        """A regular expression stands for itself here."""
+        """Evaluate ``tree`` as a string. A regular expression literal evaluates to its pattern."""
         return tree[1] if tree[0] == "regex" else shown(self.value(tree))
 
     def _name(self, tree: Tree) -> str:

@@ -1,4 +1,4 @@
-"""File systems of simulated nodes and containers: what somebody wrote there, and the databases of the simulation."""
+"""The file systems of simulated nodes and containers, with user files and the simulated database files."""
 
 from __future__ import annotations
 
@@ -19,12 +19,12 @@ from harness.cluster.backup_file import as_standalone
 from harness.executors.sim.machine import Machine
 
 Header = tuple[str, str]
-"""A saved raft header: cluster id, server id."""
+"""A saved Raft header: the cluster ID and the server ID."""
 
 
 @dataclass(frozen=True, slots=True)
 class Control:
-    """The control socket of a server that somebody has started. The file ``pid`` goes with it."""
+    """The control socket of a manually started server. ``pid`` is the path of its PID file."""
 
     server: Process
     pid: str
@@ -36,7 +36,7 @@ USUAL = ("/bin", "/etc", "/home", "/root", "/run/ovn", "/tmp", "/usr/bin", "/var
 
 
 class NoFile(Exception):
-    """As ``perror`` prints it: the text stands behind the file's name."""
+    """A file operation failed. The message is the text that ``perror`` prints after the file name."""
 
 
 class NotSimulated(NoFile):
@@ -47,14 +47,14 @@ MISSING = "No such file or directory"
 
 
 def schema(database: str) -> Schema:
-    """Enough of OVN's schema for the rows that the simulation writes."""
+    """Return a minimal OVN schema that covers the rows that the simulation writes."""
     columns = {"name": {"type": "string"}}
     text = {"name": database, "version": "0.0.0", "tables": {"Address_Set": {"columns": columns, "isRoot": True}}}
     return Schema(json.dumps(text))
 
 
 def as_bytes(content: Content) -> bytes:
-    """What somebody who reads the file sees."""
+    """Return the bytes that a program would read from a file with this content."""
     if isinstance(content, bytes):
         return content
     if isinstance(content, Disk):
@@ -65,7 +65,7 @@ def as_bytes(content: Content) -> bytes:
 
 
 class Tree:
-    """Files by their absolute path."""
+    """An in-memory file tree, keyed by absolute path."""
 
     def __init__(self) -> None:
         self._files: dict[str, Content] = {}
@@ -82,7 +82,7 @@ class Tree:
         return path == "/" or path in self._folders or any(one.startswith(path + "/") for one in self._paths())
 
     def names(self, path: str) -> list[str]:
-        """What lies in a directory, sorted."""
+        """Return the sorted entries of a directory."""
         start = path.rstrip("/") + "/"
         return sorted({one[len(start) :].partition("/")[0] for one in self._paths() if one.startswith(start)} - {""})
 
@@ -93,7 +93,7 @@ class Tree:
         self._files[path] = content
 
     def remove(self, path: str) -> None:
-        """A file, or an empty directory."""
+        """Remove a file or an empty directory."""
         self._files.pop(path, None)
         self._folders.pop(path, None)
 
@@ -101,13 +101,15 @@ class Tree:
         self._folders[path] = None
 
     def rename(self, old: str, new: str) -> bool:
-        """Rename a file in place, so that a server which has it open goes on with it; False if only a copy can be
-        made."""
+        """Rename a file in place, so that a server that has it open keeps using it.
+
+        Return False if that is not possible and the caller must copy the file instead.
+        """
         return False
 
 
 class MachineTree(Tree):
-    """A node's: its databases lie in ``directory``, where the simulation has them."""
+    """The file tree of a node, which exposes the simulated database files in ``directory``."""
 
     def __init__(self, machine: Machine, directory: str) -> None:
         super().__init__()
@@ -116,7 +118,7 @@ class MachineTree(Tree):
         self.make_folder(directory)
 
     def _kept(self, path: str) -> tuple[Database | None, Database | None]:
-        """The database whose file ``path`` is, and the one whose saved header it is."""
+        """Return the database whose file is ``path`` and the database whose saved header is ``path``, or None."""
         folder, name = posixpath.split(path)
         known = DATABASES if folder == self._directory else ()
         header = next((db for db in known if name == db.header), None)
@@ -142,7 +144,7 @@ class MachineTree(Tree):
         return super().read(path) if super().is_file(path) else b""
 
     def write(self, path: str, content: Content) -> None:
-        """Raises :class:`NoFile` for something that is no database where one belongs."""
+        """Write a file. Raise :class:`NotSimulated` for invalid content at the path of a database or saved header."""
         database, header = self._kept(path)
         if database is None and header is None:
             super().write(path, content)
@@ -170,7 +172,7 @@ class MachineTree(Tree):
 
 
 def as_disk(content: Content) -> Disk | None:
-    """The clustered database that a file holds; None if it is none."""
+    """Return the clustered database in a file, or None if the file does not contain one."""
     if isinstance(content, bytes):
         try:
             return read(content)
@@ -183,7 +185,7 @@ _PLAIN = re.compile(rb"OVSDB JSON (\d+) [0-9a-f]{40}\n")
 
 
 def standalone(disk: Disk) -> bytes:
-    """The file that ``cluster-to-standalone`` makes of it: with all entries of its log, committed or not."""
+    """Return the file that ``cluster-to-standalone`` would create, including uncommitted log entries."""
     known = schema(disk.header.name)
     entries = (entry.data for _, entry in sorted(disk.log().items()) if entry.data is not None)
     changes = (json.loads(data_text(data, known))[1] for data in entries)
@@ -191,7 +193,7 @@ def standalone(disk: Disk) -> bytes:
 
 
 def without_cluster(content: Content) -> Disk | None:
-    """What a standalone file holds, as a disk with a name and rows alone; None if it is none."""
+    """Parse a standalone database into a Disk that has only a name and rows. Return None for other content."""
     records, at = [], 0
     while isinstance(content, bytes) and (head := _PLAIN.match(content, at)):
         at = head.end() + int(head[1])
@@ -206,7 +208,7 @@ def without_cluster(content: Content) -> Disk | None:
 
 
 class Mount(NamedTuple):
-    """``inside`` a container, directory ``outside`` of ``tree``."""
+    """A mount of the directory ``outside`` in ``tree`` at the container path ``inside``."""
 
     inside: str
     tree: Tree
@@ -214,8 +216,10 @@ class Mount(NamedTuple):
 
 
 class Files:
-    """What a process sees: a tree of its own, and mounts. Paths may be relative to ``here``. What can't be done raises
-    :class:`NoFile`."""
+    """The file system of a process: its own tree and its mounts.
+
+    Paths may be relative to the working directory ``here``. Failed operations raise :class:`NoFile`.
+    """
 
     def __init__(self, own: Tree, mounts: Sequence[Mount] = ()) -> None:
         self.here = "/"
@@ -223,12 +227,12 @@ class Files:
         self._mounts = sorted(mounts, key=lambda mount: -len(mount.inside))
 
     def whole(self, path: str) -> str:
-        """The absolute path; /var/run is /run, as everywhere."""
+        """Return the normalized absolute path. As on Linux, /var/run resolves to /run."""
         found = "/" + posixpath.normpath(posixpath.join(self.here, path)).lstrip("/")
         return found.removeprefix("/var") if f"{found}/".startswith("/var/run/") else found
 
     def place(self, path: str) -> tuple[Tree, str]:
-        """The tree in which ``path`` is, and its path there."""
+        """Resolve mounts, and return the tree that contains ``path`` and the path within that tree."""
         path = self.whole(path)
         for mount in self._mounts:
             inside = self.whole(mount.inside)
@@ -271,7 +275,7 @@ class Files:
         tree.write(there, content)
 
     def link(self, source: str, target: str) -> None:
-        """``ln``: a second name for the same file."""
+        """Emulate ``ln`` by storing the same content under a second name."""
         target = self._into(source, target)
         if self.is_file(target):
             raise NoFile("File exists")
@@ -282,7 +286,7 @@ class Files:
         tree.make_folder(there)
 
     def remove(self, path: str) -> None:
-        """With all that is below it; a mount itself stays, and is empty then."""
+        """Remove a path recursively. A mount point is emptied but not removed."""
         if not self.has(path):
             raise NoFile(MISSING)
         if self.is_folder(path):
@@ -293,20 +297,20 @@ class Files:
             tree.remove(there)
 
     def move(self, source: str, target: str) -> None:
-        """``mv``: the same file under another name, so a server that has it open goes on with it."""
+        """Move a file or directory like ``mv``. A server that has the file open keeps using it."""
         (old, before), (new, after) = self.place(source), self.place(self._into(source, target))
         if old is not new or not old.rename(before, after):
             self.copy(source, target, moves=True)
             self.remove(source)
 
     def _into(self, source: str, target: str) -> str:
-        """Where ``source`` goes: into ``target`` if that is a directory."""
+        """Return the destination path for ``source``, which is inside ``target`` if that is a directory."""
         if not self.is_folder(target):
             return target
         return posixpath.join(self.whole(target), posixpath.basename(self.whole(source)))
 
     def copy(self, source: str, target: str, *, moves: bool = False) -> None:
-        """``cp -r``. A database that ``moves`` stays the one that its server has open."""
+        """Copy recursively. With ``moves``, databases are not cloned, so their servers keep them open."""
         target = self._into(source, target)
         if self.is_folder(source):
             names = self.names(source)

@@ -1,6 +1,6 @@
-"""A shell for simulated containers and nodes, and for scripts that are played: bash without a process of its own.
+"""An in-process Bash interpreter for simulated containers, nodes and operator scripts.
 
-It reads by tree-sitter's grammar for bash. What it does not have it says, with exit code 2.
+Scripts are parsed with tree-sitter's Bash grammar. An unsupported feature produces an error message and exit code 2.
 """
 
 from __future__ import annotations
@@ -25,21 +25,21 @@ from harness.addons.lab.shell.filesystem import Files, NoFile, NotSimulated, as_
 
 Write = Callable[[bytes], None]
 LONGEST_LOOP = 10_000
-"""Turns after which a loop is ended."""
+"""The maximum number of iterations of a loop."""
 WORK, STEP, DEEPEST = 64_000_000, 200, 40
-"""Characters that one script may handle, what each step counts for, and how deep functions may call each other."""
+"""A script's work budget in characters, the cost of each step, and the approximate limit on function call depth."""
 
 
 class Endless(Unknown):
-    """A script has used up its turns or its :data:`WORK`."""
+    """A script has exceeded the loop iteration limit or its :data:`WORK` budget."""
 
 
 class TooLong(Endless):
-    """A value has grown beyond :data:`LONGEST`. The script may be right: nobody knows what it does from there on."""
+    """A value is longer than :data:`LONGEST`. The script may be correct, but its further behavior is unknown."""
 
 
 class LoopControl(Unknown):
-    """``break`` or ``continue`` was called, for so many ``loops``."""
+    """``break`` or ``continue`` was called. ``loops`` is the number of enclosing loops that it applies to."""
 
     def __init__(self, name: str, loops: int = 1) -> None:
         super().__init__(f"{name}: only in a loop")
@@ -60,7 +60,10 @@ class Returned(Ended):
 
 @dataclass(frozen=True, slots=True)
 class Streams:
-    """``read`` gives all of the standard input, once; with a number, not before so many bytes are there, or its end."""
+    """The standard streams of a command.
+
+    ``read()`` consumes and returns all standard input. ``read(n)`` may return as soon as ``n`` bytes are available.
+    """
 
     out: Write
     err: Write
@@ -68,13 +71,16 @@ class Streams:
 
 
 async def nothing(_enough: int = 0) -> bytes:
-    """An empty standard input."""
+    """Read an empty standard input."""
     return b""
 
 
 @dataclass(slots=True)
 class Input:
-    """A standard input that has ``left``, and then what ``more`` gives. ``read`` puts back what it does not take."""
+    """A standard input that returns the buffer ``left`` first, and then reads from ``more``.
+
+    The ``read`` builtin puts unconsumed input back into ``left``.
+    """
 
     left: bytes = b""
     more: Callable[..., Awaitable[bytes]] = nothing
@@ -86,7 +92,7 @@ class Input:
 
 @dataclass(slots=True)
 class Call:
-    """A program that is run: its words without its name, and where it reads and writes."""
+    """A program invocation: its name, its arguments (``words``), its streams and its shell."""
 
     name: str
     words: list[str]
@@ -97,7 +103,7 @@ class Call:
         self.streams.out(text.encode())
 
     def lines(self, lines: Iterable[object]) -> int:
-        """Print them, as a program that ends well."""
+        """Print the lines and return exit code 0."""
         self.say("".join(f"{line}\n" for line in lines))
         return 0
 
@@ -113,7 +119,7 @@ Program = Callable[[Call], Awaitable[int]]
 
 
 class Frame(NamedTuple):
-    """A statement that runs, or calls what runs, in a file. ``line`` is 0 for a text that stands in none."""
+    """A call stack entry: a statement and its location. ``line`` is 0 for code that is not from a file."""
 
     file: str
     line: int
@@ -121,17 +127,18 @@ class Frame(NamedTuple):
 
 
 class Watcher:
-    """What a shell and all of its subshells share. Whoever plays a script overrides the methods.
+    """The state and hooks that a shell shares with all its subshells. Script runners override the methods.
 
-    ``paused``: how much a program had printed before a pause, ``taken``: how much the next one read before it ended. If
-    that is no more, the pipe breaks.
+    ``paused`` and ``taken`` simulate SIGPIPE. ``paused`` is the amount of output that a program wrote before it paused,
+    and ``taken`` is the amount that the next program read before it exited. The pipe breaks if ``taken`` does not
+    exceed ``paused``.
     """
 
     def __init__(self) -> None:
         self.work, self.paused, self.taken = WORK, 0, LONGEST
 
     def spend(self, size: int, length: int = 0) -> None:
-        """Count a step that makes ``size`` characters, or a value of that ``length``."""
+        """Charge a step that produces ``size`` characters to the budget, and check a value's ``length``."""
         self.work -= size + STEP
         if max(size, length) > LONGEST:
             raise TooLong(f"a value of more than {LONGEST >> 10} KiB")
@@ -146,13 +153,13 @@ class Watcher:
         return 127
 
     def missing(self, shell: Shell, name: str) -> str:
-        """The value of a variable that is not set."""
+        """Return the value to use for an unset variable. Raise :class:`Unset` under ``set -u``."""
         if "u" in shell.options:
             raise Unset(f"{name}: unbound variable")
         return ""
 
     def fail(self, shell: Shell, error: Exception) -> int:
-        """A statement has raised ``error``, which ends the shell unless an exit code is returned."""
+        """Handle an ``error`` from a statement. Raise it to exit the shell, or return an exit code to continue."""
         raise error
 
 
@@ -172,7 +179,7 @@ def _redirects(node: Node) -> list[Node]:
 
 
 def _joined(nodes: Iterable[Node]) -> list[str]:
-    """The words as they are written: the grammar gives a pattern in parts."""
+    """Return the source text of each word, joining adjacent nodes because the grammar splits patterns."""
     found, end = list[str](), -1
     for one in nodes:
         found.append((found.pop() if one.start_byte == end and one.is_named else "") + grammar.source(one))
@@ -182,7 +189,7 @@ def _joined(nodes: Iterable[Node]) -> list[str]:
 
 @dataclass(slots=True)
 class Shell:
-    """``programs`` are what is on the PATH; ``note`` is told of what this shell does not have."""
+    """A shell's state. ``programs`` holds the commands on the PATH, and ``note`` records unsupported features."""
 
     programs: Mapping[str, Program]
     files: Files
@@ -194,28 +201,28 @@ class Shell:
     last: int = 0
     watcher: Watcher = field(default_factory=Watcher)
     place: tuple[str, ...] = ()
-    """The words with which a command gets here from the operator's prompt, such as ``ssh NODE``."""
+    """The command prefix that reaches this shell from the operator's shell, such as ``ssh NODE``."""
     arrays: dict[str, dict[str, str]] = field(default_factory=dict)
     by_names: frozenset[str] = frozenset()
-    """The arrays of ``declare -A``."""
+    """The names of associative arrays (``declare -A``)."""
     private: frozenset[str] = frozenset()
     """Variables that are not exported."""
     options: frozenset[str] = frozenset()
     traps: Mapping[str, str] = field(default_factory=dict)
     frames: tuple[Frame, ...] = ()
-    """The statement that runs, then those that have called it."""
+    """The call stack, starting with the current statement."""
     tested: bool = False
-    """Whether it runs a condition, which ``set -e`` leaves alone."""
+    """Whether the shell is evaluating a condition, where ``set -e`` does not apply."""
     loops: int = 0
     is_sub: bool = False
     captured: bool = False
-    """Whether it runs for a ``$(...)``."""
+    """Whether the shell is running a command substitution."""
     _origin: tuple[str, int] = ("", 0)
     _hidden: list[tuple[str, str | None, dict[str, str] | None]] = field(default_factory=list)
-    """What ``local`` and ``NAME=value COMMAND`` hide: name, value, array."""
+    """The name, value and array of each variable that ``local`` or ``NAME=value COMMAND`` shadows."""
 
     async def run(self, text: str, streams: Streams, origin: tuple[str, int] = ("", 0)) -> int:
-        """Run a line, or a whole script. ``origin``: the file and the line at which it begins."""
+        """Run a command line or a script and return its exit code. ``origin`` is its file and first line number."""
         if not self.frames:
             self.watcher.work = WORK
         try:
@@ -228,7 +235,7 @@ class Shell:
             return 2
 
     async def whole(self, work: Awaitable[int], streams: Streams) -> int:
-        """The exit code of a shell that does ``work``, after its trap."""
+        """Await ``work``, run the EXIT trap, and return the shell's exit code."""
         try:
             self.last = await work
         except Ended as ended:
@@ -249,13 +256,13 @@ class Shell:
             return await self._all([root] if root.type == "ERROR" else root.children, streams)
 
     def sub(self) -> Shell:
-        """A subshell."""
+        """Create a subshell."""
         arrays = {name: dict(values) for name, values in self.arrays.items()}
         own = {"variables": dict(self.variables), "functions": dict(self.functions), "parameters": [*self.parameters]}
         return replace(self, files=copy(self.files), arrays=arrays, traps={}, is_sub=True, _hidden=[], **own)  # type: ignore[arg-type]
 
     def values(self, name: str) -> Mapping[str, str]:
-        """The values of a variable by their keys; one that is no array has the key 0."""
+        """Return the values of a variable by key. A scalar has the single key "0"."""
         if name in ("@", "*"):
             return {str(at): value for at, value in enumerate(self.parameters)}
         if name.isdigit():
@@ -285,7 +292,7 @@ class Shell:
 
     @contextmanager
     def _scope(self) -> Iterator[None]:
-        """What is hidden meanwhile comes back in the end."""
+        """Restore the variables that were shadowed inside the ``with`` block when it ends."""
         mark = len(self._hidden)
         try:
             yield
@@ -307,7 +314,7 @@ class Shell:
         return Words(self, partial(self._said, streams))
 
     async def _said(self, streams: Streams, node: Node) -> str:
-        """What ``$(...)`` prints; for ``<(...)`` the name of a file that has it."""
+        """Return the output of ``$(...)``. For ``<(...)``, return the path of a file that contains the output."""
         inner, output = replace(self.sub(), options=self.options - {"e"}, captured=True), bytearray()
         streams = replace(streams, out=self._into(output))
         if node.children[0].type == ">(":
@@ -325,7 +332,8 @@ class Shell:
 
     def _into(self, buffer: bytearray) -> Write:
         def write(said: bytes) -> None:
-            self.watcher.spend(len(said) // 16, (len(buffer) + len(said)) // 16)  # a database's file may pass here
+            # The output may be a whole database file.
+            self.watcher.spend(len(said) // 16, (len(buffer) + len(said)) // 16)
             buffer.extend(said)
 
         return write
@@ -340,7 +348,11 @@ class Shell:
         return code
 
     async def _statement(self, node: Node, streams: Streams, redirects: Sequence[Node] = ()) -> int:
-        """The grammar gives the ``redirects`` of a list's or a pipe's last command to the whole."""
+        """Run a statement and return its exit code.
+
+        The grammar attaches the redirects of the last command in a list or pipeline to the whole statement, so they are
+        passed down in ``redirects``.
+        """
         (file, first), kind, text = self._origin, node.type, grammar.source(node)
         redirects = [*_redirects(node) * (kind != "function_definition"), *redirects]
         body = node.child_by_field_name("body")
@@ -357,7 +369,7 @@ class Shell:
                     raise Unknown(f"{text[:80]}: this shell does not have that")
                 if kind in ("list", "pipeline", "negated_command"):
                     self.last = await method(node, streams, redirects)
-                elif text == "exec":  # exec >>log: nobody reads what is printed anyway
+                elif text == "exec":  # Ignore ``exec >>log``, because the redirected output is never read.
                     if any(re.match(r"\d*<(?!>)", grammar.source(one)) for one in redirects):
                         raise Unknown("exec that opens a file to read it: this shell does not have that")
                     self.last = 0
@@ -381,7 +393,7 @@ class Shell:
         return self.last
 
     async def _nothing(self, _node: Node, _streams: Streams) -> int:
-        """``>file``"""
+        """Run a statement that has only redirects, such as ``>file``."""
         return 0
 
     async def _compound_statement(self, node: Node, streams: Streams) -> int:
@@ -409,7 +421,7 @@ class Shell:
         return await self._statement(right, streams, redirects)
 
     async def _pipeline(self, node: Node, streams: Streams, redirects: Sequence[Node]) -> int:
-        """The grammar gives ``!`` to the first command of a pipe; a shell negates the exit code of the whole pipe."""
+        """Run a pipeline. The grammar attaches ``!`` to the first command, but it must negate the whole pipeline."""
         parts, read, codes, watcher = _parts(node), streams.read, list[int](), self.watcher
         negated = grammar.source(node).startswith("!")
         watcher.paused = 0
@@ -492,7 +504,7 @@ class Shell:
         return 0
 
     async def _while_statement(self, node: Node, streams: Streams) -> int:
-        """Any loop."""
+        """Run a ``while``, ``until`` or ``for`` loop."""
         words, code, kind = self._words(streams), 0, node.children[0].type
         counted = re.match(r"for *\(\((.*?);(.*?);(.*?)\)\)", grammar.source(node), re.DOTALL)
         given, has_list = node.children_by_field_name("value"), any(one.type == "in" for one in node.children)
@@ -518,7 +530,7 @@ class Shell:
                     raise
                 if not control.goes_on:
                     return 0
-            await asyncio.sleep(0)  # others go on meanwhile
+            await asyncio.sleep(0)  # Let other tasks run.
         raise Endless("a loop that does not end")
 
     async def _case_statement(self, node: Node, streams: Streams) -> int:
@@ -580,7 +592,7 @@ class Shell:
         return 0
 
     async def _test_command(self, node: Node, streams: Streams) -> int:
-        """The grammar does not know which operator binds first, so only the words are taken from it."""
+        """Evaluate ``[ ]`` or ``[[ ]]`` from its tokens, because the grammar does not model operator precedence."""
         text, words = grammar.source(node), self._words(streams)
         if not text.startswith("[["):
             return await self._command(grammar.parse(f"test {text[1:-1]}").root_node.children[0], streams)
@@ -627,7 +639,7 @@ class Shell:
             return await self.call(words, streams) if words else 0
 
     async def call(self, words: list[str], streams: Streams, *, functions: bool = True) -> int:
-        """Run one command, given as its words."""
+        """Run a function or program from its expanded arguments, and return its exit code."""
         name, rest = words[0], words[1:]
         if len(self.frames) > 3 * DEEPEST:
             raise Unknown(f"{name} calls itself again and again")
@@ -657,4 +669,4 @@ _SAME = {
     "unset_command": "declaration_command",
     "variable_assignments": "compound_statement",
 }
-"""Statements that another one's method runs."""
+"""Statement types that are handled by the method of another type."""
