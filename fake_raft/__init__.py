@@ -41,5 +41,5 @@ __all__ = [
     "check_file",
 ]
 
-with suppress(ModuleNotFoundError):  # ovnswap finds modules under the names that they had in earlier versions, too
+with suppress(ModuleNotFoundError):  # Importing ovnswap makes modules available under their former names.
     import_module("harness")

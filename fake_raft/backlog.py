@@ -1,11 +1,12 @@
-"""What a process reads when it goes on after SIGSTOP: waiting connections, messages, and streams that have ended.
+"""Process the connections, messages and closed streams that accumulated while a process was stopped by SIGSTOP.
 
-It follows ovsdb-server's main loop: each turn accepts one waiting connection, reads from all connections in order,
-looks at the timers, and only then notices which connections have ended. If the other side has closed a connection, the
-first message that is sent to it still goes out and is answered with a reset; the second one fails, and everything not
-read by then is lost. So a server that slept while its leader sent heartbeats loses what came after the first of them
-(measured on 3.1.0: entries behind two heartbeats are lost, entries behind one heartbeat are not; nor are entries behind
-another entry, as its acknowledgement waits for the disk).
+The order follows ovsdb-server's main loop. Each iteration accepts one pending connection, reads all connections in
+order, checks the timers, and only then detects closed connections.
+
+If the peer has closed a connection, the first send still succeeds and triggers a reset. The second send fails, and all
+unread data is lost. A server that was stopped while its leader sent heartbeats can therefore lose later messages. On
+OVS 3.1.0, entries after two heartbeats were lost, but entries after one were not. Entries after another entry were not
+lost either, because its acknowledgement waits for the disk.
 """
 
 from __future__ import annotations
@@ -30,7 +31,7 @@ class Backlog:
                 end.sends = 1
 
     def read(self) -> None:
-        """The first part of a turn, before the timers."""
+        """Start a loop iteration, before the timers: read pending messages and accept one connection."""
         if self._old:
             for end in self._old:
                 self._read(end, self._since_us)
@@ -49,7 +50,7 @@ class Backlog:
         probe_us = end.peer.owner.probe_ms * MS
         asked_us = since_us + probe_us
         for at, item in inbox:
-            if ended and at >= asked_us:  # the other side had dialled as well, and is answered
+            if ended and at >= asked_us:  # The peer also sent an inactivity probe, and the reply uses up a send.
                 asked_us += probe_us
                 end.sends -= 1
             if item is None or not self._process.alive or (ended and end.sends < 0):
@@ -57,7 +58,7 @@ class Backlog:
             self._process.received(end, item[0], item[1])
 
     def close(self) -> bool:
-        """The end of a turn; returns whether another one follows."""
+        """Finish a loop iteration by handling closed connections, and return whether another iteration is needed."""
         ended, self._ended = self._ended, []
         for end in ended:
             end.open = True

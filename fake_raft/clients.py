@@ -1,5 +1,4 @@
-"""The transactions of a server's own clients, which are retried until they are committed, as by ovsdb-server's
-triggers."""
+"""Transactions from a server's own clients. Like ovsdb-server's triggers, they are retried until they commit."""
 
 from __future__ import annotations
 
@@ -10,12 +9,15 @@ from fake_raft.server import Server
 from fake_raft.state import LEADER
 
 Done = Callable[[bool | None], None]
-"""Called once: True when committed, False when the server dropped the database."""
+"""A callback that is called once, with True if the transaction commits or False if the server drops the database."""
 
 
 class Transaction:
-    """A transaction that is not answered yet. ``eid`` is set while an attempt is on its way; ``tried`` is the server's
-    state at the last attempt: unless it has changed, another one would fail too."""
+    """A transaction that has no result yet.
+
+    ``eid`` is set while an attempt is in flight. ``tried`` is the server's state at the last attempt. A retry would
+    fail again unless that state has changed.
+    """
 
     __slots__ = ("data", "done", "eid", "tried")
 
@@ -27,7 +29,7 @@ class Transaction:
 
 
 class Transactions:
-    """The waiting transactions of one process."""
+    """The pending transactions of one process."""
 
     __slots__ = ("_serial", "waiting")
 
@@ -39,21 +41,21 @@ class Transactions:
         self.waiting.append(Transaction(data, done))
 
     def clear(self) -> None:
-        """The process has died: no client gets an answer."""
+        """Discard all transactions without replying, because the process has died."""
         self.waiting.clear()
 
     def drop(self, done: Done) -> None:
-        """A client has disconnected: an attempt on its way goes on, a waiting one is dropped."""
+        """Discard the transaction of a disconnected client. An attempt that is already in flight may still commit."""
         self.waiting = [transaction for transaction in self.waiting if transaction.done is not done]
 
     def refuse(self) -> None:
-        """The database was dropped: all clients are told."""
+        """Fail all pending transactions, because the database is no longer available."""
         waiting, self.waiting = self.waiting, []
         for transaction in waiting:
             transaction.done(False)
 
     def submit(self, server: Server, now_us: int) -> None:
-        """Try the waiting transactions, unless nothing has changed since they last failed."""
+        """Submit the pending transactions, skipping those that already failed in the server's current state."""
         for transaction in self.waiting:
             if transaction.eid is None:
                 break
@@ -67,7 +69,7 @@ class Transactions:
             if transaction.eid is not None or transaction.tried == knows:
                 continue
             if s.role is LEADER and s.applied_eid != s.log.eid():
-                return  # the others can only fail, as the log has a command that they do not know of
+                return  # The log has an unapplied command, so the rest would fail the prerequisite check.
             self._serial += 1
             eid = f"{s.sid}/{now_us}.{self._serial}"
             status = server.execute(now_us // 1000, transaction.data, eid)
@@ -76,7 +78,7 @@ class Transactions:
                 transaction.eid = eid
 
     def completed(self, eid: str, status: str) -> None:
-        """The result of an attempt."""
+        """Handle an attempt's result: report success to the client, or keep the transaction for a retry."""
         for transaction in self.waiting:
             if transaction.eid == eid:
                 transaction.eid = None

@@ -1,4 +1,4 @@
-"""Virtual time: integer microseconds, and callbacks in the order of their time."""
+"""A virtual clock that counts integer microseconds and runs callbacks in time order."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from heapq import heappop, heappush
 from typing import Any, TypeAlias
 
 Callback: TypeAlias = tuple[int, int, Callable[[Any], object], Any]
-"""Time, sequence number, function and its argument. There is exactly one argument, as that is the fastest call."""
+"""A tuple of time, sequence number, function and argument. A single argument makes the call as fast as possible."""
 
 
 class Timer:
@@ -28,9 +28,9 @@ class Timer:
 
 
 class VirtualClock:
-    """A heap of callbacks. Equal times are served in the order in which they were asked for.
+    """A heap of callbacks. Callbacks with the same time run in the order in which they were scheduled.
 
-    ``now`` is to be read only; ``posted`` counts what was asked for.
+    Callers must not modify ``now``. ``posted`` counts the callbacks scheduled so far.
     """
 
     __slots__ = ("_heap", "now", "posted")
@@ -42,7 +42,7 @@ class VirtualClock:
 
     @property
     def events(self) -> int:
-        """How many callbacks were served."""
+        """The number of callbacks that have run."""
         return self.posted - len(self._heap)
 
     def call_later(self, delay_us: int, fn: Callable[..., object], *args: Any) -> Timer:
@@ -52,12 +52,12 @@ class VirtualClock:
         return timer
 
     def post(self, at_us: int, fn: Callable[[Any], object], what: Any) -> None:
-        """Call ``fn(what)`` at ``at_us``, which must not be in the past. It can't be cancelled."""
+        """Schedule ``fn(what)`` for ``at_us``, which must not be in the past. The call cannot be cancelled."""
         self.posted = number = self.posted + 1
         heappush(self._heap, (at_us, number, fn, what))
 
     def step(self) -> bool:
-        """Serve the next callback; returns whether there was one. A cancelled one counts, and moves the time."""
+        """Run the next callback and return whether there was one. A cancelled timer counts, and advances the clock."""
         if not self._heap:
             return False
         self.now, _, fn, what = heappop(self._heap)
@@ -65,7 +65,7 @@ class VirtualClock:
         return True
 
     def run_until(self, at_us: int) -> None:
-        """Serve everything up to and including ``at_us``, and set the time to it."""
+        """Run all callbacks up to and including ``at_us``, then advance the clock to that time."""
         heap = self._heap
         while heap and heap[0][0] <= at_us:
             self.now, _, fn, what = heappop(heap)
@@ -73,7 +73,7 @@ class VirtualClock:
         self.now = max(self.now, at_us)
 
     def run_while(self, condition: Callable[[], bool], limit_us: int | None = None) -> bool:
-        """Serve callbacks while ``condition()`` holds, for at most ``limit_us``; returns whether it stopped holding."""
+        """Run callbacks while ``condition()`` is true, for at most ``limit_us``. Return whether it became false."""
         end = None if limit_us is None else self.now + limit_us
         while condition():
             if not self._heap or (end is not None and self._heap[0][0] > end):

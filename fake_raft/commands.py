@@ -1,4 +1,4 @@
-"""Commands of clients: proposed, forwarded, and completed, or given up and tried again (at-least-once)."""
+"""Propose, forward, complete and time out client commands. Failed commands are retried (at-least-once delivery)."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ BAD_PREREQ, SHUTDOWN = "prerequisite check failed", "server shutdown"
 
 
 def execute(s: State, data: str, eid: str) -> str:
-    """Propose an own client's command, or forward it to the leader; returns a status."""
+    """Propose a local client's command, or forward it to the leader, and return its status."""
     if s.joining or s.left or (s.leaving and not s.profile.patient_leave):
         return SHUTDOWN
     if s.role is LEADER:
@@ -24,7 +24,7 @@ def execute(s: State, data: str, eid: str) -> str:
 
 
 def propose(s: State, data: str, eid: str, prereq: str | None, sid: str | None) -> str:
-    """Append the command, if it was made with knowledge of all that is in the log."""
+    """Append the command to the log if ``prereq`` is the log's last command, and return its status."""
     if prereq != s.log.eid():
         return BAD_PREREQ
     s.commands[eid] = Command(eid, s.log.end, s.now, sid)
@@ -51,7 +51,7 @@ def execute_reply(s: State, reply: ExecuteReply) -> None:
 
 
 def complete(s: State, command: Command, status: str) -> None:
-    """Report the result to the server or client that asked."""
+    """Report the result to the local client, or to the server that forwarded the command."""
     del s.commands[command.eid]
     if command.sid is not None:
         s.send(command.sid, ExecuteReply(command.eid, status))
@@ -60,7 +60,7 @@ def complete(s: State, command: Command, status: str) -> None:
 
 
 def committed(s: State, eid: str) -> None:
-    """An entry with the command is committed, whichever leader has taken it."""
+    """Complete a pending command whose entry has been committed, regardless of which leader appended it."""
     command = s.commands.get(eid)
     if command is not None:
         if command.position and s.role is not LEADER:
@@ -69,14 +69,14 @@ def committed(s: State, eid: str) -> None:
 
 
 def keep_alive(s: State) -> None:
-    """Tell servers that wait for a command that it is still in progress."""
+    """Notify the servers that forwarded commands that those commands are still in progress."""
     for command in s.commands.values():
         if command.sid is not None:
             s.send(command.sid, ExecuteReply(command.eid, INCOMPLETE))
 
 
 def give_up(s: State) -> None:
-    """Commands without news for two election timers count as failed."""
+    """Fail the commands that have had no update for twice the election timer."""
     for command in list(s.commands.values()):
         if s.now - command.stamp > 2 * s.timer:
             complete(s, command, LOST if command.position and s.role is not LEADER else TIMEOUT)

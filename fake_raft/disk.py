@@ -1,8 +1,8 @@
-"""A clustered database's file: a header and a list of records, as ovsdb-server appends them.
+"""A clustered database file: a header followed by the records that ovsdb-server appends.
 
-Records that were appended but not synced yet survive a killed process (they are in the page cache) and are lost with
-the machine's power. A forgetful disk acknowledges what it has not stored: later loss of power takes everything since.
-A full one stores nothing more (:mod:`fake_raft.full_disk`), a slow one takes ``slow_us`` longer for each sync.
+Unsynced records are in the page cache, so they survive a killed process but not a power loss. There are three disk
+faults. A forgetful disk acknowledges writes without storing them, so a power loss discards everything since the fault
+started. A full disk accepts no more records (:mod:`fake_raft.full_disk`). A slow disk adds ``slow_us`` to each sync.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ class TermRecord(NamedTuple):
 
 
 class EntryRecord(NamedTuple):
-    """An entry at index ``position``; one below the end of the log truncates it there first."""
+    """A log entry at index ``position``. If the log already has that index, it is truncated there first."""
 
     position: int
     entry: Entry
@@ -30,15 +30,17 @@ class CommitRecord(NamedTuple):
 
 
 class LeaderRecord(NamedTuple):
-    """Who led a term, for people and checkers: servers don't use it."""
+    """The leader of a term. Only humans and checkers use this record. Servers ignore it."""
 
     term: int
     sid: str
 
 
 class NoteRecord(NamedTuple):
-    """``left``: the server left the cluster; such a file is never opened again. Other notes are for people, and so
-    is the comment, which a real server adds to each."""
+    """A note in the file. The note ``left`` means that the server left the cluster and will refuse to open the file.
+
+    All other notes are informational, as is the comment that a real server adds to each note.
+    """
 
     note: str
     comment: str | None = None
@@ -50,7 +52,11 @@ RECORDS = frozenset((TermRecord, EntryRecord, CommitRecord, LeaderRecord, NoteRe
 
 @dataclass(frozen=True, slots=True)
 class Header:
-    """The first record. A joining file has ``remotes`` and perhaps no cid; any other has a snapshot, maybe empty."""
+    """The first record of a file.
+
+    A joining server's header has ``remotes`` and may lack a cluster ID. Any other header has a snapshot, which may be
+    empty.
+    """
 
     name: str
     address: str
@@ -67,10 +73,11 @@ class Header:
 
 
 class Disk:
-    """One file. ``synced`` records survive a loss of power; ``birth_us`` is when the file was made (clock time).
+    """One database file. The first ``synced`` records survive a power loss. ``birth_us`` is the creation time.
 
-    ``unwritten``, ``delayed`` and ``forgotten`` count the records that a full disk did not take, the syncs that a slow
-    one delayed, and the records that a forgetful one had acknowledged and lost with its power.
+    Three counters show the effect of faults. ``unwritten`` counts records rejected by a full disk, and ``delayed``
+    counts syncs on a slow disk. ``forgotten`` counts records that a forgetful disk acknowledged and then lost with the
+    power.
     """
 
     __slots__ = (
@@ -101,7 +108,7 @@ class Disk:
         data: tuple[str, ...] = (),
         birth_us: int = 0,
     ) -> Disk:
-        """``ovsdb-tool create-cluster``; an election timer is a log entry of term 1 (ovsdb/raft.c)."""
+        """Simulate ``ovsdb-tool create-cluster``. An election timer becomes a log entry in term 1 (ovsdb/raft.c)."""
         header = Header(name, address, sid, cid, prev_index=1, servers=((sid, address),), data=data)
         records: list[Record] = []
         if election_timer_ms is not None:
@@ -112,7 +119,7 @@ class Disk:
     def join_cluster(
         cls, name: str, address: str, remotes: tuple[str, ...], sid: str, cid: str | None = None, *, birth_us: int = 0
     ) -> Disk:
-        """``ovsdb-tool join-cluster``. Raises ValueError with the text of the tool's refusal."""
+        """Simulate ``ovsdb-tool join-cluster``. Raise ValueError with the tool's message if the remotes are invalid."""
         if not remotes:
             raise ValueError("join-cluster needs at least one remote address")
         if address in remotes:
@@ -120,38 +127,38 @@ class Disk:
         return cls(Header(name, address, sid, cid, joining=True, remotes=tuple(remotes)), birth_us=birth_us)
 
     def clone(self) -> Disk:
-        """A copy of what is on it now: restored later, it is a stale file of the same server."""
+        """Return a copy of the current contents. Restoring it later simulates a stale file of the same server."""
         copy = Disk(self.header, list(self.records), self.birth_us)
         copy.synced = self.synced
         return copy
 
     def rewrite(self, header: Header, records: list[Record]) -> None:
-        """Replace the file in one step, as a snapshot does; it is synced before it is renamed into place."""
+        """Replace the file atomically, as a snapshot does. The new file is synced before it is renamed into place."""
         self.header = header
         self.records = records
         self.synced = len(records)
 
     def sync(self, count: int) -> None:
-        """The first ``count`` records are on the platter."""
+        """Mark the first ``count`` records as durable."""
         self.synced = max(self.synced, min(count, len(self.records)))
 
     def forget(self, forgets: bool = True) -> None:
-        """From now on nothing that is acknowledged is stored (or all of it is, again)."""
+        """Start acknowledging writes without storing them, or stop doing so if ``forgets`` is false."""
         self.remembers = self.clone() if forgets else None
 
     def lose_power(self) -> None:
-        """Unsynced records are gone, and all that was written while the disk forgot."""
+        """Discard the unsynced records, and everything that was written while the disk was forgetful."""
         old = self.remembers
         if old is not None:
             self.forgotten += max(0, len(self.records) - old.synced)
             self.header, self.records, self.synced = old.header, list(old.records), old.synced
         del self.records[self.synced :]
 
-    # -- what tools and start scripts read ------------------------------------------------------------------------
+    # -- properties read by tools and start scripts ----------------------------------------------------------------
 
     @property
     def empty(self) -> bool:
-        """Nothing was ever written after the header."""
+        """Whether the file has no records after the header."""
         return not self.records
 
     @property
@@ -164,7 +171,7 @@ class Disk:
 
     @property
     def joining(self) -> bool:
-        """The file has not joined a cluster yet."""
+        """Whether the server has yet to join a cluster, according to the header."""
         return self.header.joining
 
     @property
@@ -176,7 +183,7 @@ class Disk:
         return any(isinstance(record, NoteRecord) and record.note == "left" for record in self.records)
 
     def log(self) -> dict[int, Entry]:
-        """The log after the header's snapshot, as a server that opens the file sees it: index -> entry."""
+        """Return the entries after the header's snapshot by index, as a server would load them."""
         log: dict[int, Entry] = {}
         end = self.header.prev_index + 1
         for record in self.records:
@@ -188,6 +195,6 @@ class Disk:
         return log
 
     def configuration(self) -> Servers:
-        """The latest configuration in the file, committed or not: sid -> address. Empty for a joining file."""
+        """Return the latest configuration, committed or not, as addresses by server ID. A joining file has none."""
         found = [entry.servers for entry in self.log().values() if entry.servers is not None]
         return dict(found[-1] if found else self.header.servers)

@@ -10,7 +10,7 @@ from fake_raft.state import CANDIDATE, FOLLOWER, LEADER, NEVER, STABLE, EntryWai
 
 
 def timeout(s: State) -> None:
-    """The election timeout has passed: a leader counts the followers that answered, and any other server campaigns."""
+    """Handle an election timeout. A leader checks its quorum, and a server without leadership starts an election."""
     if s.role is LEADER:
         if keeps_office(s):
             stay(s)
@@ -23,22 +23,23 @@ def timeout(s: State) -> None:
 
 
 def keeps_office(s: State) -> bool:
-    """Whether enough servers have answered a leader since it last counted them."""
+    """Return whether enough servers have replied to the leader since its last quorum check."""
     return sum([peer.replied for peer in s.peers.values()]) >= len(s.peers) // 2
 
 
 def stay(s: State) -> None:
-    """Begin another election timeout as leader, in which answers are counted anew."""
+    """Start the leader's next election timeout and reset the record of which peers have replied."""
     for peer in s.peers.values():
         peer.replied = False
     s.election_base, s.election_min, s.election_at = s.now, s.now + s.timer, None
 
 
 def start(s: State, *, pre_vote: bool, transfer: bool) -> None:
-    """Become candidate and ask everybody.
+    """Become a candidate and request votes from all other members.
 
-    A server outside its own configuration never campaigns, and one that leaves only with the patient leave: its
-    timeout then stays expired, which costs a real server a processor and means nothing else.
+    A server that is not in its own configuration never campaigns. A leaving server campaigns only if the profile has
+    ``patient_leave``. In a real server the timeout then stays expired, which uses a full CPU core but has no other
+    effect.
     """
     if s.sid not in s.peers or (s.leaving and not s.profile.patient_leave):
         s.election_min = s.election_at = NEVER
@@ -64,7 +65,7 @@ def start(s: State, *, pre_vote: bool, transfer: bool) -> None:
 
 
 def count(s: State) -> None:
-    """Enough votes make a leader, or end the pre-vote."""
+    """Count the votes. With a majority, become leader or proceed from the pre-vote to the real election."""
     if sum(1 for peer in s.peers.values() if peer.vote == s.sid) < s.majority:
         return
     if s.pre_voting:
@@ -74,7 +75,7 @@ def count(s: State) -> None:
 
 
 def become_leader(s: State) -> None:
-    """Take office, and propose the no-op that will tell what is committed."""
+    """Become leader and, unless still joining, propose the no-op entry that establishes the commit index."""
     s.role = LEADER
     s.election_won = s.now
     follow(s, s.sid)
@@ -96,14 +97,14 @@ def become_leader(s: State) -> None:
 
 
 def join_complete(s: State) -> None:
-    """A member, as far as this server is told."""
+    """Mark the join as complete. From now on, this server considers itself a member."""
     s.joining = False
     s.tend = True
     s.want(s.deadline())
 
 
 def propose(s: State, entry: Entry) -> int:
-    """Append an entry to the leader's log and send it to every server that is not behind; returns its index."""
+    """Append an entry to the leader's log, send it to every up-to-date peer, and return its index."""
     index = s.write(entry)
     s.waiters.append(EntryWait(s.sync(), index))
     request = AppendRequest(s.term, index - 1, s.log.term_at(index - 1), s.commit, (entry,))
@@ -116,7 +117,7 @@ def propose(s: State, entry: Entry) -> int:
 
 
 def become_follower(s: State) -> None:
-    """Lose whatever role it had; additions and a removal in progress fail (ovsdb/raft.c)."""
+    """Become a follower with no known leader. Pending additions and any pending removal fail (ovsdb/raft.c)."""
     s.leader = None
     if s.role is FOLLOWER:
         return
@@ -133,14 +134,14 @@ def become_follower(s: State) -> None:
 
 
 def follow(s: State, leader: str) -> None:
-    """Note who leads: only this ends ``candidate_retrying``."""
+    """Record the current leader and clear ``candidate_retrying``."""
     s.leader = leader
     s.had_leader = s.ever_had_leader = True
     s.candidate_retrying = False
 
 
 def new_term(s: State, term: int) -> None:
-    """Somebody has a later term."""
+    """Adopt another server's later term and become a follower."""
     s.set_term(term, None)
     become_follower(s)
 
@@ -149,14 +150,18 @@ def new_term(s: State, term: int) -> None:
 
 
 def suppressed(s: State, request: VoteRequest) -> bool:
-    """A live leader is not to be disturbed: by itself never, by its followers not within T of its last message."""
+    """Return whether a vote request would disrupt a live leader.
+
+    A leader always suppresses the request. A follower does so for one election timer after its timeout was last reset.
+    Requests for a leadership transfer are never suppressed.
+    """
     if request.transfer:
         return False
     return s.role is LEADER or (s.role is FOLLOWER and s.now < s.election_base + s.timer)
 
 
 def vote_request(s: State, source: str, request: VoteRequest) -> None:
-    """Terms are this function's own business: a suppressed request must not move any (ovsdb/raft.c)."""
+    """Handle a vote request, including its term, because a suppressed request must not change it (ovsdb/raft.c)."""
     if suppressed(s, request):
         if s.profile.drops_disruptive:
             return
@@ -171,7 +176,7 @@ def vote_request(s: State, source: str, request: VoteRequest) -> None:
 
 
 def decides(s: State, source: str, request: VoteRequest) -> bool:
-    """Vote, if there is anything to decide; returns whether to answer. A log that is behind gets silence."""
+    """Cast a vote if allowed, and return whether to reply. A candidate rejected for an outdated log gets no reply."""
     fresh = request.pre_vote and s.profile.pre_vote is PreVote.FULL
     if s.vote is not None and not fresh:
         return True
@@ -199,7 +204,7 @@ def vote_reply(s: State, source: str, reply: VoteReply) -> None:
 
 
 def transfer(s: State, choose: int) -> None:
-    """Ask one server to campaign at once; the caller steps down. ``choose`` picks among equals."""
+    """Ask one server to start an election immediately. The caller handles stepping down. ``choose`` breaks ties."""
     target = transfer_target(s, choose) if s.role is LEADER else None
     if target is not None:
         connection = s.route(target)
@@ -209,8 +214,11 @@ def transfer(s: State, choose: int) -> None:
 
 
 def transfer_target(s: State, choose: int) -> str | None:
-    """The server that gets the leadership. Releases without the join fixes take the first stable server in hash order;
-    the others a server with the longest log, or, if none is connected, one that has all that is committed, or any."""
+    """Return the ID of the server to transfer leadership to, or None if no stable peer is connected.
+
+    Releases without the join fixes pick the first connected stable peer in hash order. Later releases prefer a peer
+    with the longest log, then a peer with all committed entries, then any connected stable peer.
+    """
     stable = [peer for peer in s.others if peer.phase == STABLE]
     able = [peer for peer in stable if s.route(peer.sid) is not None]
     if not able or not s.profile.join_by_commit:

@@ -1,16 +1,16 @@
-"""A server's durable state as the file that ovsdb-server and ovsdb-tool read and write (ovsdb(5), "File Formats").
+"""Read and write a server's durable state in the format of ovsdb-server and ovsdb-tool (ovsdb(5), "File Formats").
 
-    OVSDB CLUSTER <bytes of the next line> <their SHA-1>
+    OVSDB CLUSTER <length of the next line in bytes> <its SHA-1>
     {"the header": ...}
     OVSDB CLUSTER ...
 
-What 3.1.0 does with damage (measured; 3.5.0 and 4.0 do the same: it takes any damaged record for one that was being
-written when the machine stopped): it warns, goes on with what stood before, and cuts the rest off when it writes next,
-even whole records that follow. A damaged header, or a record that is whole and makes no sense, is refused.
-ovsdb-tool's check-cluster and show-log refuse any damage.
+OVS treats any damaged record as a write that was interrupted by a crash (measured on 3.1.0; 3.5.0 and 4.0 do the same).
+The server logs a warning and continues with the preceding records. Its next write truncates the rest, including any
+intact records. It refuses a damaged header, or a record that is intact but invalid. The check-cluster and show-log
+commands of ovsdb-tool refuse any damage.
 
-Servers whose snapshots lie at different places hold the same database as different rows:
-:func:`fake_raft.file_contents.replay` makes them comparable.
+Servers that took snapshots at different indexes represent the same database with different rows. Use
+:func:`fake_raft.file_contents.replay` to compare them.
 """
 
 from __future__ import annotations
@@ -32,8 +32,11 @@ SPACES = (" ", "\t", "\r", "\n")
 
 
 class FileError(ValueError):
-    """``record`` counts as ovsdb-tool show-log and servers do: 0 is the header. ``offset``: where it begins, in bytes.
-    ``problem``: what is wrong."""
+    """A problem with one record of a database file.
+
+    ``record`` is numbered as in ovsdb-tool show-log and the server, so the header is 0. ``offset`` is the start of the
+    record in bytes, and ``problem`` describes the error.
+    """
 
     def __init__(self, record: int, offset: int, problem: str) -> None:
         super().__init__(f"record {record} at offset {offset}: {problem}")
@@ -52,10 +55,10 @@ class Body(NamedTuple):
 
 
 def write(disk: Disk, schema: Schema | None = None) -> bytes:
-    """The file of ``disk``, with what was not synced yet (as another process sees it).
+    """Serialize ``disk``, including unsynced records, which another process would also see.
 
-    Real data goes back as it was read. ``schema`` says what becomes of fake_raft's own rows, and is needed where no
-    snapshot of a real file brings one. Raises :class:`FileError` for what no file can say.
+    Data from a real file is written back unchanged. ``schema`` defines how markers are stored, and is required unless
+    the snapshot came from a real file. Raise :class:`FileError` if the file format cannot represent the contents.
     """
     found = bytearray()
     for number, record in enumerate([disk.header, *disk.records]):
@@ -76,14 +79,15 @@ def framed(text: str) -> bytes:
 
 
 def read(content: bytes, *, drop_damaged: bool = False) -> Disk:
-    """The disk that this file is, all of it synced.
+    """Parse a database file into a disk whose records are all synced.
 
-    A last record that is cut short or garbled is what a crash leaves: it is dropped, as the server does. Damage with
-    whole records after it is none of a crash's: FileError, unless ``drop_damaged``, which drops them like the server.
-    A joining server reads its header only, so nothing after it is complained about.
+    A crash can leave the last record truncated or corrupt, so such a record is dropped, as in the server. A crash
+    cannot explain damage that is followed by intact records. That is an error unless ``drop_damaged`` is set, which
+    drops those records as the server does. A joining server reads only its header, so later damage in its file is
+    ignored.
 
-    Raises :class:`FileError` for such damage, for a header that can't be read, and for a record that is whole and makes
-    no sense by itself. Whether the records make sense together is found out when a server opens the disk.
+    Raise :class:`FileError` for unexplained damage, an unreadable header, or an intact but invalid record. Consistency
+    between records is not checked until a server opens the disk.
     """
     if not content:
         raise FileError(0, 0, "the file is empty")
@@ -111,7 +115,7 @@ def records(bodies: list[Body]) -> list[Record]:
 
 
 def scan(content: bytes) -> tuple[list[Body], FileError | None]:
-    """The whole records from the beginning on, and what is wrong with the one after them."""
+    """Return the intact records at the start of the file, and the error for the first damaged record, if any."""
     found: list[Body] = []
     at = 0
     while at < len(content):
@@ -125,7 +129,7 @@ def scan(content: bytes) -> tuple[list[Body], FileError | None]:
 
 
 def framed_at(content: bytes, at: int) -> tuple[bytes, int]:
-    """The record's body and where it ends. Raises :class:`Wrong`."""
+    """Return the body and end offset of the record at ``at``. Raise :class:`Wrong` if it is damaged."""
     head = HEAD.match(content, at)
     if head is None:
         line = content[at : at + 80].partition(b"\n")[0]
@@ -155,7 +159,7 @@ def whole_record_after(content: bytes, offset: int) -> bool:
 
 
 def members(body: bytes) -> Members:
-    """The members of a JSON object, each with its own text. Raises :class:`Wrong`."""
+    """Parse a JSON object into each member's value and source text. Raise :class:`Wrong` if it is invalid."""
     try:
         text = body.decode()
         found: Members = {}
@@ -179,7 +183,7 @@ def members(body: bytes) -> Members:
 
 
 def skip(text: str, at: int, sign: str) -> int:
-    """Where something begins after ``sign`` with space around it."""
+    """Return the position after ``sign`` and its surrounding whitespace. Raise ValueError if it is missing."""
     at = whitespace(text, at)
     if not text.startswith(sign, at):
         raise ValueError(f"no {sign!r} at character {at}")

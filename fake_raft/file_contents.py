@@ -1,6 +1,6 @@
-"""What a database holds after a sequence of commands, as ovsdb-server replays them (ovsdb(5), "Transaction Records").
+"""Compute a database's contents by replaying commands as ovsdb-server does (ovsdb(5), "Transaction Records").
 
-Needed where many commands become one snapshot, and to compare servers whose snapshots lie at different places.
+This is needed to merge commands into a snapshot, and to compare servers that took snapshots at different indexes.
 """
 
 from __future__ import annotations
@@ -19,19 +19,22 @@ DEFAULTS: dict[str, Any] = {"integer": 0, "real": 0.0, "boolean": False, "string
 
 
 class NotReplayable(ValueError):
-    """A command does not fit the database; the text says why."""
+    """A command cannot be applied to the database. The message gives the reason."""
 
 
 @dataclass(slots=True)
 class Contents:
-    """``tables``: table -> uuid -> column -> value, in the JSON of RFC 7047 5.1, without what has its default value.
-    ``schema`` is None until a command brings one."""
+    """The schema and rows of a database.
+
+    ``tables`` maps table -> UUID -> column -> value in the JSON notation of RFC 7047 5.1, omitting default values.
+    ``schema`` is None until one is supplied, usually by a command.
+    """
 
     schema: Any = None
     tables: dict[str, dict[str, Row]] = field(default_factory=dict)
 
     def apply(self, text: str) -> None:
-        """One real command. Raises :class:`NotReplayable`."""
+        """Apply one command in the real file format. Raise :class:`NotReplayable` if that is not possible."""
         try:
             schema, changes = json.loads(text)
             if schema is not None:
@@ -62,13 +65,15 @@ class Contents:
                 put(row, column, columns[column]["type"], value, diff=diff)
 
     def text(self) -> str:
-        """As one ``prev_data``."""
+        """Serialize the database as a ``prev_data`` value."""
         return compact([self.schema, {table: rows for table, rows in self.tables.items() if rows}])
 
 
 def replay(rows: Iterable[str], schema: Schema | None = None) -> Contents:
-    """The database after ``rows``, which begin with a snapshot's; ``schema`` is the one of markers. Raises
-    :class:`NotReplayable`."""
+    """Return the database that results from ``rows``, which start with the rows of the snapshot.
+
+    ``schema`` defines how markers are stored. Raise :class:`NotReplayable` if a row cannot be applied.
+    """
     contents = Contents(schema.clustered() if schema else None)
     table, column = (schema.table, schema.column) if schema else ("Address_Set", "name")
     for row in rows:
@@ -77,7 +82,7 @@ def replay(rows: Iterable[str], schema: Schema | None = None) -> Contents:
 
 
 def put(row: Row, column: str, kind: Any, value: Any, *, diff: bool) -> None:
-    """Set or, for columns with more than one element, change by a difference. Defaults are left out."""
+    """Set a column, or apply a diff to a multi-element column. Default values are not stored."""
     if diff and column in row and composite(kind):
         value = changed(row[column], value, kind)
     if value == default(kind):
@@ -91,7 +96,7 @@ def composite(kind: Any) -> bool:
 
 
 def default(kind: Any) -> Any:
-    """What a row has where it says nothing."""
+    """Return the default value for a column of type ``kind``."""
     if not isinstance(kind, dict):
         return DEFAULTS[kind]
     if "value" in kind:
@@ -103,7 +108,7 @@ def default(kind: Any) -> Any:
 
 
 def changed(old: Any, diff: Any, kind: dict[str, Any]) -> Any:
-    """An element of the difference that is there goes, one that is not comes; a key with another value gets it."""
+    """Apply a diff to a set or map: remove the elements already present, and add or overwrite the others."""
     elements: Callable[[Any], list[Any]] = pairs if "value" in kind else atoms
     known = {compact(element): element for element in elements(old)}
     for element in elements(diff):
@@ -121,7 +126,7 @@ def changed(old: Any, diff: Any, kind: dict[str, Any]) -> Any:
 
 
 def atoms(value: Any) -> list[Any]:
-    """The elements of a set: one alone stands for itself."""
+    """Return the elements of a set. A bare atom represents a set with one element."""
     return list(value[1]) if isinstance(value, list) and value[0] == "set" else [value]
 
 

@@ -1,4 +1,4 @@
-"""The records of a cluster's file as JSON objects, and as fake_raft's (ovsdb(5); ovsdb/raft-private.c)."""
+"""Convert between the JSON records of a database file and fake_raft's records (ovsdb(5); ovsdb/raft-private.c)."""
 
 from __future__ import annotations
 
@@ -19,25 +19,25 @@ UUID = re.compile(r"[0-9a-fA-F]{8}-[0-9a-fA-F]{4}-[0-9a-fA-F]{4}-[0-9a-fA-F]{4}-
 ADDRESS = re.compile(r"unix:.|(tcp|ssl):(\[[^\]]+\]|[^:]+):\d+$")
 
 Members: TypeAlias = dict[str, tuple[Any, str]]
-"""The members of a record: name -> (value, its text)."""
+"""The members of a JSON record: name -> (value, source text)."""
 
 
 class Wrong(ValueError):
-    """A record that no server takes or that none can be made of; the text says what is wrong with it."""
+    """A record that a server would reject, or that cannot be serialized. The message describes the problem."""
 
 
 # -- reading ---------------------------------------------------------------------------------------------------------
 
 
 class Reader:
-    """Takes members one by one; ``finish`` complains about members that nobody asked for, as the server does."""
+    """A parser for the members of one record. Like the server, ``finish`` rejects members that were never read."""
 
     def __init__(self, members: Members) -> None:
         self._members = members
         self._taken: list[str] = []
 
     def text(self, name: str) -> str:
-        """The member as it is written. The member exists."""
+        """Return the source text of a member, which must exist."""
         self._taken.append(name)
         return self._members[name][1]
 
@@ -90,7 +90,7 @@ def check_address(address: object) -> None:
 
 
 def header_from(members: Members) -> Header:
-    """Raises :class:`Wrong`."""
+    """Parse a file's header. Raise :class:`Wrong` if it is invalid."""
     reader = Reader(members)
     name, address, sid = reader.string("name"), reader.string("local_address"), reader.uuid("server_id")
     cid = reader.uuid("cluster_id") if reader.has("cluster_id") else None
@@ -114,7 +114,7 @@ def header_from(members: Members) -> Header:
 
 
 def snapshot_from(reader: Reader) -> tuple[int, int, tuple[str, ...], int | None, str | None]:
-    """Index, term, data, election timer and the last command's id."""
+    """Return the snapshot's index, term, data, election timer and last command ID."""
     index, term = reader.number("prev_index"), reader.number("prev_term")
     if not reader.has("prev_data"):
         raise Wrong("there is no member 'prev_data'")
@@ -126,7 +126,7 @@ def snapshot_from(reader: Reader) -> tuple[int, int, tuple[str, ...], int | None
 
 
 def record_from(members: Members) -> Record:
-    """Raises :class:`Wrong`."""
+    """Parse a record other than the header. Raise :class:`Wrong` if it is invalid."""
     reader = Reader(members)
     comment = reader.string("comment") if reader.has("comment") else None
     record = find_record(reader, comment)
@@ -168,7 +168,7 @@ def somebody(reader: Reader, name: str) -> str:
 
 
 def header_text(header: Header, schema: Schema | None) -> str:
-    """Raises :class:`Wrong`."""
+    """Serialize a header as JSON. Raise :class:`Wrong` if it is invalid."""
     members = {"server_id": quoted_uuid("sid", header.sid)}
     if header.cid is not None:
         members["cluster_id"] = quoted_uuid("cid", header.cid)
@@ -195,7 +195,11 @@ def header_text(header: Header, schema: Schema | None) -> str:
 
 
 def snapshot_text(data: tuple[str, ...], schema: Schema | None) -> str:
-    """One real snapshot as it was; what has been done since in one with it; markers alone under the schema."""
+    """Serialize a snapshot's data.
+
+    A real snapshot is returned unchanged, or merged with any later commands. Data without a real snapshot requires
+    ``schema``.
+    """
     if len(data) == 1 and isinstance(data[0], Json):
         return str(data[0])
     if data and isinstance(data[0], Json):
@@ -213,7 +217,7 @@ def snapshot_text(data: tuple[str, ...], schema: Schema | None) -> str:
 
 
 def record_text(record: Record, schema: Schema | None) -> str:
-    """Raises :class:`Wrong`."""
+    """Serialize a record as JSON. Raise :class:`Wrong` if it is invalid."""
     if isinstance(record, EntryRecord):
         return entry_text(record.position, record.entry, schema)
     if isinstance(record, CommitRecord):
@@ -247,7 +251,7 @@ def data_text(data: str, schema: Schema | None) -> str:
 
 
 def eid_text(eid: str) -> str:
-    """fake_raft's own ids of commands say more than fits into a UUID: what is written follows from them."""
+    """Return a command ID as a UUID. fake_raft's own IDs are not UUIDs, so they are hashed into one."""
     return eid.lower() if UUID.fullmatch(eid) else str(uuid.uuid5(COMMANDS, eid))
 
 
@@ -268,7 +272,7 @@ def quoted_uuid(what: str, value: str) -> str:
 
 
 def quoted(value: str) -> str:
-    """A JSON string. OVS takes neither NUL nor half a surrogate pair."""
+    """Return ``value`` as a JSON string. Reject NUL characters and unpaired surrogates, as OVS does."""
     try:
         value.encode()
     except UnicodeEncodeError:

@@ -1,5 +1,4 @@
-"""A process's requests to sync its file: one runs at a time, and requests that come meanwhile are merged into the next
-one."""
+"""Simulate fsync. One sync runs at a time, and requests that arrive meanwhile are merged into the next one."""
 
 from __future__ import annotations
 
@@ -10,13 +9,14 @@ from fake_raft.disk import Disk
 from fake_raft.network import Choices
 
 FSYNC_US = (1000, 1500, 2000, 3000, 5000)
-"""The time that a sync takes, by choice."""
+"""The possible durations of a sync, indexed by choice."""
 
 
 class Syncer:
-    """Calls ``done(ticket)`` when everything that was in the file when ``request(ticket)`` came is durable.
+    """The sync queue of one process.
 
-    While the file lacks a record that a full disk did not take, nothing becomes durable.
+    It calls ``done(ticket)`` once everything written before ``request(ticket)`` is durable. It reports no completion
+    while the disk is full and the file lacks a rejected record.
     """
 
     __slots__ = ("_busy", "_choice", "_choices", "_clock", "_disk", "_done", "_ticket")
@@ -38,7 +38,7 @@ class Syncer:
             self._start()
 
     def stop(self) -> None:
-        """The process has died; what its kernel still writes is reported to nobody."""
+        """Stop reporting completed syncs, because the process has died."""
         self._done = _nobody
 
     def _start(self) -> None:

@@ -1,15 +1,15 @@
-"""What a server does when its disk takes no more records.
+"""Model how a server behaves when its disk is full.
 
-Measured on 3.1.0 with real servers whose files may not grow (RLIMIT_FSIZE, the error is one of write(2) as ENOSPC is):
+The behavior was measured on OVS 3.1.0 by limiting file size with RLIMIT_FSIZE, which fails write(2) as ENOSPC does:
 
-- A leader that can't write what its own client asked for says ``failed`` and does nothing more, until it is killed. It
-  goes on calling itself leader, so the others elect another after their timeout.
-- A server that can't write its term or vote, or a leader that can't write anybody else's entry, drops the database:
-  ``unknown cluster``.
-- A follower takes entries into memory, serves them, and calls itself a healthy member, but answers nothing any more
-  ("deferred append_reply message completed but not ready to send"), so it does not count towards commits. As soon as
-  there is room it answers again as if nothing had been, while its file has a hole: the next start refuses that file
-  ("skips past expected index").
+- A leader that cannot write a local client's command reports ``failed`` and does nothing more until it is killed.
+  It still reports itself as leader, and the other servers elect a new one after their timeout.
+- A server that cannot write its term or vote drops the database and reports ``unknown cluster``. So does a leader
+  that cannot write any other entry.
+- A follower keeps new entries in memory, serves them and reports itself as a healthy member. It stops replying
+  ("deferred append_reply message completed but not ready to send"), so it does not count towards commits. Once space
+  is available it replies normally again, but its file has a gap. The next start refuses that file ("skips past
+  expected index").
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ from fake_raft.state import LEADER, State
 
 
 class Loss(Enum):
-    """What a record that could not be written costs: the database, a hole in the file, or nothing."""
+    """The consequence of a failed write: the database is dropped, the file has a gap, or nothing happens."""
 
     FATAL = "fatal"
     HOLE = "hole"
@@ -29,7 +29,7 @@ class Loss(Enum):
 
 
 def loss_of(record: Record, s: State) -> Loss:
-    """What it costs a server with state ``s`` if ``record`` is not written."""
+    """Return the consequence of failing to write ``record`` for a server in state ``s``."""
     if isinstance(record, TermRecord):
         return Loss.FATAL
     if isinstance(record, EntryRecord):
@@ -38,7 +38,7 @@ def loss_of(record: Record, s: State) -> Loss:
 
 
 def is_fatal(disk: Disk, record: Record, s: State) -> bool:
-    """Whether a server drops its database because a full ``disk`` did not take ``record``."""
+    """Apply the effects of a full ``disk`` rejecting ``record``, and return whether the server drops its database."""
     disk.unwritten += 1
     loss = loss_of(record, s)
     if loss is Loss.HOLE:

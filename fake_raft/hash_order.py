@@ -1,8 +1,9 @@
-"""The order in which a server walks over servers: that of OVS's hash map keyed by sid, neither sorted nor insertion.
+"""Reproduce the order in which OVS iterates over servers, which is that of a hash map keyed by server ID.
 
-The hash of a uuid is its first 32 bits. A map begins with one bucket and has four from two entries on, then eight and
-so on; a new entry comes first in its bucket, and making more buckets turns each of them round (lib/hmap.c, lib/uuid.h).
-What is not modelled: a map that grew does not shrink, so order within a bucket can differ after removals.
+The hash of a UUID is its first 32 bits. A map starts with one bucket, grows to four at two entries, and then doubles. A
+new entry goes to the front of its bucket, and resizing reverses the order within each bucket (lib/hmap.c, lib/uuid.h).
+
+A real map does not shrink. This is not modelled, so the order within a bucket can differ after removals.
 """
 
 from __future__ import annotations
@@ -12,13 +13,13 @@ from functools import lru_cache
 
 
 def bucket_order(sids: Iterable[str]) -> tuple[str, ...]:
-    """``sids`` (oldest first) in the order of their hash map."""
+    """Return ``sids``, which are given oldest first, in hash map order."""
     return ordered(tuple(sids))
 
 
 @lru_cache(maxsize=1024)
 def ordered(sids: tuple[str, ...]) -> tuple[str, ...]:
-    """:func:`bucket_order`, remembered: every member of a configuration asks for the same."""
+    """Compute :func:`bucket_order`. The result is cached because every member of a configuration needs it."""
     buckets: list[list[str]] = [[]]
     for count, sid in enumerate(sids, start=1):
         buckets[first_word(sid) & (len(buckets) - 1)].insert(0, sid)
@@ -32,7 +33,7 @@ def ordered(sids: tuple[str, ...]) -> tuple[str, ...]:
 
 @lru_cache(maxsize=1024)
 def first_word(sid: str) -> int:
-    """The first 32 bits of a uuid; an id that is none counts its characters, so that order stays defined."""
+    """Return the first 32 bits of a UUID. For any other ID, return the sum of its bytes to keep the order defined."""
     try:
         return int(sid[:8], 16)
     except ValueError:

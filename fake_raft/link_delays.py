@@ -1,8 +1,8 @@
-"""Links that are slow, lossy or uneven: messages arrive late, and in order within each connection.
+"""Simulate slow, lossy and reordering links. Messages arrive late, but in order within each connection.
 
-TCP repeats what is lost, so loss only causes delay: a lost segment comes after a retransmission timeout, and everything
-behind it on the same connection waits. Different connections can overtake each other. Which segment is lost follows a
-fixed pattern, so that the fault has the same effect in every schedule. Source: RFC 6298 for retransmission.
+TCP retransmits lost segments (RFC 6298), so loss only causes delay. A lost segment arrives after a retransmission
+timeout and blocks later data on the same connection. Messages on different connections can be reordered. Losses follow
+a fixed pattern, so the fault has the same effect in every schedule.
 """
 
 from __future__ import annotations
@@ -16,16 +16,16 @@ from fake_raft.clock import VirtualClock
 DELAY, LOSS, REORDER = "delay", "loss", "reorder"
 DELAY_US = 1_000_000
 REORDER_US = (0, 700_000, 1_400_000)
-"""Delays of a host's connections, in turn."""
+"""The delays assigned to connections in round-robin order."""
 
 LOST_US = (0, 0, 200_000, 0, 0, 200_000, 0, 0, 600_000)
-"""Every third segment is lost, and of these every third is lost twice."""
+"""The delay pattern for loss. Every third segment is lost, and every third lost segment is lost twice."""
 
 PassOn = Callable[[Any, Any], None]
 
 
 class Weather:
-    """``hosts`` have bad links: everything they send and get is late. ``felt`` counts the messages that were."""
+    """The active link faults. All traffic to and from ``hosts`` is affected. ``felt`` counts the delayed messages."""
 
     __slots__ = ("_clock", "_numbers", "_pass_on", "_sent", "_under_way", "felt", "hosts")
 
@@ -39,7 +39,7 @@ class Weather:
         self._under_way: dict[Any, deque[tuple[int, Any]]] = {}
 
     def delays(self, source: Any, host: str, target: str, item: Any) -> bool:
-        """Delay ``item``, which was sent from the connection end ``source``; returns False if it is not late."""
+        """Delay ``item``, sent from the connection end ``source``, if necessary. Return whether it was delayed."""
         late = self._late_us(source, host, target)
         queue = self._under_way.get(source)
         if not late and not queue:
@@ -55,12 +55,12 @@ class Weather:
         return True
 
     def handshake_us(self, host: str, target: str) -> int:
-        """The extra time that it takes to establish a connection."""
+        """Return the extra time needed to establish a connection."""
         kind = self.hosts.get(host) or self.hosts.get(target)
         return 2 * DELAY_US if kind == DELAY else 0
 
     def clear(self) -> None:
-        """All links are good again: what is still on its way arrives now."""
+        """Remove all link faults and deliver the delayed messages immediately."""
         self.hosts.clear()
         self._numbers.clear()
         under_way, self._under_way = self._under_way, {}

@@ -1,4 +1,4 @@
-"""Which connections a server keeps open, and which messages it accepts from them (ovsdb/raft.c)."""
+"""Manage a server's connections and validate the messages that arrive on them (ovsdb/raft.c)."""
 
 from __future__ import annotations
 
@@ -7,8 +7,7 @@ from fake_raft.state import Connection, Dial, HangUp, Redial, State, nickname_of
 
 
 def tend(s: State) -> None:
-    """Close the connections that are not needed and open the missing ones: one for each address, however many servers
-    are there."""
+    """Close unneeded outgoing connections and open missing ones, one per address even if servers share it."""
     s.tend = False
     own = [connection for connection in s.connections.values() if connection.outgoing]
     for connection in own:
@@ -28,11 +27,11 @@ def tend(s: State) -> None:
 
 
 def stays(s: State, connection: Connection) -> bool:
-    """Whether an own connection is still of use."""
+    """Return whether an outgoing connection is still needed."""
     if s.joining and connection.address in s.remotes:
         return True
     if s.profile.patient_leave and s.removing is not None and connection.sid == s.removing.sid:
-        return True  # kept until the removed server has its answer
+        return True  # Keep it until the removed server has received its reply.
     return s.sid not in s.peers or connection.sid in s.peers
 
 
@@ -42,7 +41,7 @@ def new_number(s: State) -> int:
 
 
 def forget(s: State, connection: Connection) -> None:
-    """A connection is gone for good; a joiner whose connection this was has to start over."""
+    """Remove a connection permanently. If it belonged to a joining server, that server must restart its join."""
     del s.connections[connection.id]
     s.routes.clear()
     s.disconnections += 1
@@ -51,13 +50,13 @@ def forget(s: State, connection: Connection) -> None:
 
 
 def accepted(s: State, number: int) -> None:
-    """Somebody has connected; the first message will say who."""
+    """Register an incoming connection. Its first message will identify the peer."""
     s.connections[number] = Connection(number, "", None, outgoing=False, up=True)
     s.routes.clear()
 
 
 def came_up(s: State, number: int) -> None:
-    """A connection that this server dialled is established: introduce ourselves."""
+    """Mark an outgoing connection as established and send the message that identifies this server."""
     connection = s.connections.get(number)
     if connection is None:
         return
@@ -74,7 +73,7 @@ def came_up(s: State, number: int) -> None:
 
 
 def went_down(s: State, number: int) -> None:
-    """A connection has ended: an incoming one for good, one of our own until it is established again."""
+    """Handle a closed connection. An incoming one is removed, and an outgoing one is kept for reconnection."""
     connection = s.connections.get(number)
     if connection is None:
         return
@@ -86,16 +85,16 @@ def went_down(s: State, number: int) -> None:
 
 
 def reconnected(s: State, connection: Connection) -> None:
-    """A snapshot that was on its way may not have arrived."""
+    """Allow a snapshot to be resent, because one that was in flight may have been lost."""
     peer = s.peers.get(connection.sid) if connection.sid is not None else None
     if peer is not None:
         peer.snapshotting = False
 
 
 def accept_message(s: State, connection: Connection, envelope: Envelope, message: Message) -> bool:
-    """Whether a message may be looked at: the cluster must be ours, the address right, the sender the expected one.
+    """Return whether a message has the expected cluster ID, recipient and sender.
 
-    All this comes before any term, so that strangers never move one.
+    These checks precede term handling, so a rejected message can never change the term.
     """
     cid, source, target = envelope
     foreign = cid is not None and s.cid is not None and cid != s.cid

@@ -1,4 +1,4 @@
-"""The log in memory: entries after a snapshot, indexes as OVSDB counts them (the first real entry is 2)."""
+"""The in-memory Raft log. Indexes follow OVSDB, where the first entry after the initial snapshot has index 2."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from fake_raft.messages import Entry, Servers
 
 
 class Log:
-    """``start`` is the first index still in the log, ``end`` is exclusive. ``data`` is the snapshot's content."""
+    """A snapshot (``data``) followed by the entries from index ``start`` up to, but not including, ``end``."""
 
     __slots__ = ("data", "end", "entries", "prev_eid", "prev_servers", "prev_term", "prev_timer", "start")
 
@@ -28,7 +28,7 @@ class Log:
         timer: int | None,
         eid: str | None,
     ) -> None:
-        """Nothing but a snapshot that covers everything up to ``prev_index``."""
+        """Replace the log with a snapshot that covers all entries up to ``prev_index``."""
         self.start = self.end = prev_index + 1
         self.entries = []
         self.prev_term = prev_term
@@ -41,7 +41,7 @@ class Log:
         return self.entries[index - self.start]
 
     def term_at(self, index: int) -> int:
-        """The term of ``index``; the snapshot's for everything that it covers."""
+        """Return the term of the entry at ``index``, or the snapshot's term if the snapshot covers it."""
         if index < self.start:
             return self.prev_term
         return self.entries[index - self.start].term
@@ -51,13 +51,13 @@ class Log:
         return self.entries[-1].term if self.entries else self.prev_term
 
     def append(self, entry: Entry) -> int:
-        """Returns the new entry's index."""
+        """Append an entry and return its index."""
         self.entries.append(entry)
         self.end += 1
         return self.end - 1
 
     def truncate(self, index: int) -> bool:
-        """Drop ``index`` and everything after it; returns whether a configuration went with it."""
+        """Remove the entries from ``index`` onward, and return whether any of them was a configuration."""
         gone = self.entries[index - self.start :]
         del self.entries[index - self.start :]
         self.end = index
@@ -67,34 +67,34 @@ class Log:
         return tuple(self.entries[start - self.start : stop - self.start])
 
     def servers(self) -> Servers:
-        """The latest configuration, committed or not: it is in force from the moment it was appended."""
+        """Return the latest configuration. A configuration takes effect when appended, even before it commits."""
         for entry in reversed(self.entries):
             if entry.servers is not None:
                 return entry.servers
         return self.prev_servers
 
     def eid(self) -> str | None:
-        """The id of the last command in the log, committed or not."""
+        """Return the ID of the last command in the log, committed or not."""
         for entry in reversed(self.entries):
             if entry.data is not None:
                 return entry.eid
         return self.prev_eid
 
     def config_after(self, index: int) -> bool:
-        """Whether a configuration lies above ``index``."""
+        """Return whether the log has a configuration entry after ``index``."""
         if self.end - 1 <= index:
             return False
         return any(entry.servers is not None for entry in self.entries[max(0, index + 1 - self.start) :])
 
     def timer_up_to(self, index: int) -> int | None:
-        """The election timer in force once everything up to ``index`` is committed; None where nothing says one."""
+        """Return the election timer that applies once ``index`` is committed, or None if none was set."""
         for entry in reversed(self.entries[: max(0, index + 1 - self.start)]):
             if entry.timer is not None:
                 return entry.timer
         return self.prev_timer
 
     def compact(self, index: int, data: tuple[str, ...], timer: int) -> None:
-        """Let the snapshot cover everything up to ``index``."""
+        """Replace the entries up to and including ``index`` with a snapshot."""
         covered = self.entries[: index + 1 - self.start]
         for entry in covered:
             if entry.servers is not None:

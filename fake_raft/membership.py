@@ -8,21 +8,21 @@ from fake_raft.replies import UNIXCTL, add_server_reply, finish_leaving, remove_
 from fake_raft.state import CATCHUP, COMMITTING, LEADER, REMOVE, STABLE, Peer, State
 
 JOIN_RETRY = 1000
-"""Milliseconds between two requests of a joiner, whatever the election timer."""
+"""The interval between join requests in milliseconds. It does not depend on the election timer."""
 
 
 # -- joining and adding ------------------------------------------------------------------------------------------
 
 
 def ask_to_join(s: State) -> None:
-    """A joiner asks on every connection, every second."""
+    """Send a join request on every connection and schedule a retry in one second."""
     s.join_at = s.now + JOIN_RETRY
     for connection in s.connections.values():
         s.send_on(connection, AddServer(s.address))
 
 
 def add_server(s: State, source: str, request: AddServer) -> None:
-    """What a server answers that asks to be added (ovsdb/raft.c, raft_handle_add_server_request)."""
+    """Handle a request to join the cluster (ovsdb/raft.c, raft_handle_add_server_request)."""
     if s.role is not LEADER:
         add_server_reply(s, source, success=False, comment="not leader")
         return
@@ -33,7 +33,7 @@ def add_server(s: State, source: str, request: AddServer) -> None:
             add_server_reply(s, source, success=False, comment="canceled")
             return
         if peer.phase != STABLE:
-            # And on it goes, as in the server: the joiner is a member before its addition is committed.
+            # Fall through as OVS does, so the joining server considers itself a member before its addition commits.
             add_server_reply(s, source, success=False, comment="in progress")
         add_server_reply(s, source, success=True, comment="already in cluster")
         return
@@ -65,8 +65,10 @@ def add_server_reply_received(s: State, reply: AddServerReply) -> None:
 
 
 def remove_server(s: State, target: str, requester: str | None) -> str:
-    """Begin a removal, or say why not (ovsdb/raft.c, raft_handle_remove_server_request). Returns the comment that a
-    person at unixctl gets; "" for "started"."""
+    """Start removing ``target`` (ovsdb/raft.c, raft_handle_remove_server_request).
+
+    Return an empty string if the removal started. Otherwise return the reason, as reported to a unixctl client.
+    """
 
     def answer(success: bool, comment: str) -> str:
         remove_server_reply(s, target, requester, success=success, comment=comment)
@@ -104,18 +106,22 @@ def remove_server_reply_received(s: State, reply: RemoveServerReply) -> None:
         finish_leaving(s)
 
 
-# -- what people ask for ------------------------------------------------------------------------------------------
+# -- operator commands --------------------------------------------------------------------------------------------
 
 
 def leave(s: State, choose: int, jitter: int) -> str | None:
-    """``cluster/leave``; returns the error text, if any. ``choose`` picks the next leader, ``jitter`` is below T/10."""
+    """Run ``cluster/leave`` and return the error message, if any.
+
+    ``choose`` selects the next leader. ``jitter`` is less than a tenth of the election timer.
+    """
     if s.leaving:
         return "already in progress leaving cluster"
     if s.joining:
         return "can't leave while join in progress"
     s.leaving = True
     if not s.profile.patient_leave:
-        # Whatever its role: a candidate gives up, and a follower forgets who leads until it hears of the leader.
+        # This applies to every role. A candidate stops campaigning, and a follower forgets the leader until its next
+        # message.
         elections.transfer(s, choose)
         elections.become_follower(s)
     ask_to_leave(s, choose, jitter)
@@ -123,7 +129,10 @@ def leave(s: State, choose: int, jitter: int) -> str | None:
 
 
 def ask_to_leave(s: State, choose: int, jitter: int) -> None:
-    """All servers are asked, as the leader may not be known. A patient leaver that leads hands over first."""
+    """Send a removal request to all peers, because the leader may be unknown, and schedule a retry.
+
+    A server that is still the leader (with ``patient_leave``) transfers leadership instead and retries sooner.
+    """
     delay = s.timer
     if s.role is LEADER:
         elections.transfer(s, choose)
@@ -137,7 +146,7 @@ def ask_to_leave(s: State, choose: int, jitter: int) -> None:
 
 
 def kick(s: State, text: str, choose: int, jitter: int) -> tuple[int, str]:
-    """``cluster/kick`` (ovsdb/raft.c): exit code and text."""
+    """Run ``cluster/kick`` and return its exit code and output (ovsdb/raft.c)."""
     target = match(s, text)
     if target is None:
         return 2, "unknown server"
@@ -156,7 +165,10 @@ def kick(s: State, text: str, choose: int, jitter: int) -> tuple[int, str]:
 
 
 def match(s: State, text: str) -> str | None:
-    """The best match must be the only one. A score of 0 counts: in a configuration of one, anything is that one."""
+    """Return the ID of the server that best matches an address or ID prefix, or None if there is a tie.
+
+    A score of 0 is still a match, so any text matches the only member of a single-server cluster.
+    """
     best, found, ties = -1, None, 0
     for sid, peer in s.peers.items():
         score = 1 << 30 if text == peer.address else len(text) if sid.startswith(text) else 0
@@ -168,7 +180,7 @@ def match(s: State, text: str) -> str | None:
 
 
 def change_timer(s: State, value: int) -> tuple[int, str]:
-    """``cluster/change-election-timer`` (ovsdb/raft.c)."""
+    """Run ``cluster/change-election-timer`` and return its exit code and output (ovsdb/raft.c)."""
     if s.role is not LEADER:
         return 2, "election timer must be changed through leader."
     if s.timer_new is not None:

@@ -1,16 +1,15 @@
-"""What servers send each other (raft-rpc.c). Messages without a ``term`` never move a term, whichever server sends
-them."""
+"""The RPC messages between servers (raft-rpc.c). A message without a ``term`` never changes the receiver's term."""
 
 from __future__ import annotations
 
 from typing import NamedTuple, TypeAlias
 
 Servers: TypeAlias = dict[str, str]
-"""A configuration: sid -> address, oldest member first. Never changed in place."""
+"""A configuration: server ID -> address, oldest member first. It is never modified in place."""
 
 
 class Entry(NamedTuple):
-    """A log entry: client data (with its id), a configuration, an election timer, or none (a new leader's no-op)."""
+    """A log entry with client data and its ID, a configuration, or an election timer. A no-op has none of them."""
 
     term: int
     data: str | None = None
@@ -34,7 +33,7 @@ class AppendRequest(NamedTuple):
 
 
 class AppendReply(NamedTuple):
-    """``log_end`` is what the sender had when it answered."""
+    """The reply to an append request. ``log_end`` is the end of the sender's log when it replied."""
 
     term: int
     log_end: int
@@ -52,7 +51,7 @@ class VoteRequest(NamedTuple):
 
 
 class VoteReply(NamedTuple):
-    """``vote`` is the server that the sender voted for: a "no" names another server."""
+    """The reply to a vote request. ``vote`` is the sender's choice, so a rejection names another server."""
 
     term: int
     vote: str
@@ -94,7 +93,7 @@ class RemoveServer(NamedTuple):
 
 
 class RemoveServerReply(NamedTuple):
-    """``target`` is None when it is the receiver."""
+    """The reply to a removal request. ``target`` is None if the receiver is the server being removed."""
 
     success: bool
     comment: str
@@ -102,7 +101,7 @@ class RemoveServerReply(NamedTuple):
 
 
 class Execute(NamedTuple):
-    """A client's command, forwarded. ``prereq`` is the last command that its server had applied."""
+    """A forwarded client command. ``prereq`` is the last command that the forwarding server had applied."""
 
     data: str
     eid: str
@@ -133,7 +132,7 @@ Message: TypeAlias = (
 
 
 class Envelope(NamedTuple):
-    """What every RPC says besides its message: cluster and sender, and the server it is meant for, where known."""
+    """The fields common to all RPCs: cluster ID, sender and recipient. Unknown values are None."""
 
     cid: str | None
     source: str

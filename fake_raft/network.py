@@ -1,11 +1,12 @@
-"""TCP between servers: connections that deliver messages in order, are refused, fall silent, or are noticed to be dead
-late.
+"""Simulate TCP between servers: ordered delivery, refused connections, partitions and late failure detection.
 
-A cut does not lose what was sent: the sender's kernel repeats it with growing pauses, so it arrives late if the cut
-ends before either side's inactivity probe gives the connection up. A cut of one direction soon stops the other
-direction too, as acknowledgements are lost. The kernel of a killed process closes its connections; a host that lost
-power closes nothing. Probes of healthy connections are not simulated, as they change nothing. Source: RFC 6298 for the
-pauses; the rest was measured (tests/conformance/README.md).
+A partition (cut) does not lose data. The sender's kernel retransmits with exponential backoff, so the data arrives late
+if the partition ends before an inactivity probe closes the connection. A one-way partition soon blocks the other
+direction too, because acknowledgements are lost.
+
+The kernel closes the connections of a killed process, but a host that loses power closes nothing. Probes on healthy
+connections have no effect and are not simulated. The backoff follows RFC 6298, and the rest was measured
+(tests/conformance/README.md).
 """
 
 from __future__ import annotations
@@ -22,24 +23,26 @@ from fake_raft.state import State
 MS = 1000
 LINK_DELAY_US = 300
 EXTRA_DELAYS_US = (0, 100, 200, 400, 700, 1500, 4000, 12000)
-"""Added to the link delay, by choice; 0 is the usual one."""
+"""Extra link delays, indexed by choice. The default choice adds none."""
 
 RETRANSMIT_US = 200_000
-"""Linux's shortest retransmission pause; each further one is twice as long."""
+"""The minimum retransmission timeout on Linux. It doubles with each attempt."""
 
 SYN_PAUSES_MS = (1000, 2000, 4000, 8000)
-"""Pauses between a kernel's attempts to connect to a host that does not answer."""
+"""The intervals between the kernel's attempts to connect to an unresponsive host."""
 
 
 class Choices(Protocol):
-    """A named choice in ``range(n)``; 0 means "nothing bad happens". A name says what is chosen and, after ": ", for
-    whom."""
+    """A source of nondeterministic choices in ``range(n)``, where 0 is the fault-free default.
+
+    A name consists of the kind of choice, optionally followed by ": " and the component that it applies to.
+    """
 
     def choose(self, name: str, n: int) -> int: ...
 
 
 class Host(Protocol):
-    """A running server, as the network sees it."""
+    """The interface that the network requires of a server process."""
 
     address: str
     alive: bool
@@ -67,15 +70,15 @@ class Host(Protocol):
 
 
 Item: TypeAlias = tuple[Envelope, Message] | None
-"""What is transported: a message, or None for the end of the stream."""
+"""An item on a stream: a message, or None for the end of the stream."""
 
 Parcel: TypeAlias = "tuple[End, Envelope, Message]"
-"""A message on its way, with the end that sent it."""
+"""A message in flight, with the connection end that sent it."""
 
 
 @lru_cache(maxsize=1024)
 def split(address: str) -> tuple[str, str]:
-    """(host, port) of ``tcp:[10.0.0.1]:6643``; a unix socket is its own host."""
+    """Split an address such as ``tcp:[10.0.0.1]:6643`` into host and port. A Unix socket counts as its own host."""
     scheme, _, rest = address.partition(":")
     if scheme not in ("tcp", "ssl"):
         return address, ""
@@ -84,11 +87,18 @@ def split(address: str) -> tuple[str, str]:
 
 
 class End:
-    """One end of a connection. ``number`` is its owner's name for it; ``open`` until the owner closes or gives up;
-    ``gone`` when the owner's machine has lost power. ``held`` is what this end sent and a cut keeps back since
-    ``stuck_us``; ``inbox`` is what arrived, and when, while its owner was stopped; ``sends`` is how often its owner may
-    still send to a peer that has closed (fake_raft.backlog). ``unacked`` counts what was sent while acknowledgements
-    were lost; at ``patient_us`` the kernel stops sending more."""
+    """One end of a connection.
+
+    Attributes:
+        number: The owner's ID for the connection.
+        open: True until the owner closes the connection or times out.
+        gone: Whether the owner's host has lost power.
+        held: Items sent from this end that a partition has blocked since ``stuck_us``.
+        inbox: Items that arrived while the owner was stopped, with their arrival times.
+        sends: How many more times the owner can send to a peer that has closed (fake_raft.backlog).
+        unacked: The number of items sent while acknowledgements were being lost.
+        patient_us: The time at which the kernel stops sending without acknowledgements.
+    """
 
     __slots__ = (
         *("host", "port", "owner", "peer", "number", "open", "gone", "tail_us", "heard_us", "held", "stuck_us"),
@@ -128,32 +138,31 @@ class Network:
         self._down: dict[str, None] = {}
         self._trouble = False
         self.calm = True
-        """Whether nothing but a closed end can keep a message from arriving. False is always correct, only slower."""
+        """Whether only a closed end can prevent delivery. This enables a fast path, so False is always safe."""
         self.messages = 0
         self.changes = 0
-        """Grows with the events of processes. While it is the same, nobody's status has changed in more than ages."""
+        """A counter of process events. While it is unchanged, no server's status has changed except for its ages."""
         self.drop: Callable[[str, str, Message], bool] | None = None
-        """For tests: called with (source address, target address, message); True loses that message."""
+        """A test hook called with (source address, target address, message). Returning True drops the message."""
         self.tap: Callable[[str, str, Message, bool], None] | None = None
-        """For listeners: called with (source address, target address, message, whether the direction is cut)."""
+        """An observer called with (source address, target address, message, whether the direction is blocked)."""
         self.weather = Weather(clock, self._pass_on)
 
-    # -- who reaches whom ---------------------------------------------------------------------------------------
+    # -- reachability -------------------------------------------------------------------------------------------
 
     def cut(self, source: str, target: str, port: str | int = "") -> None:
-        """Lose what host ``source`` sends to host ``target``: on all connections, or on the connections of one raft
-        port."""
+        """Block traffic from host ``source`` to host ``target``, on all connections or only on one Raft port."""
         self._cuts.setdefault((source, target), {})[str(port)] = None
         self._trouble, self.calm = True, False
         self._watch()
 
     def worsen(self, host: str, kind: str) -> None:
-        """Make everything that ``host`` sends and gets late, as :mod:`fake_raft.link_delays` says of ``kind``."""
+        """Apply the link fault ``kind`` (see :mod:`fake_raft.link_delays`) to all traffic to and from ``host``."""
         self.weather.hosts[host] = kind
         self._trouble, self.calm = True, False
 
     def heal(self, source: str | None = None, target: str | None = None) -> None:
-        """End all cuts, delays and losses; or only the cuts from ``source`` to ``target``."""
+        """Remove all partitions and link faults, or only the partitions from ``source`` to ``target``."""
         if source is None or target is None:
             self._cuts.clear()
             self.weather.clear()
@@ -162,8 +171,10 @@ class Network:
         self._relax()
 
     def host_down(self, host: str) -> None:
-        """The host loses power: its processes end without closing their connections and lose what was not synced. Peers
-        find out by their probes."""
+        """Power off a host. Its processes lose unsynced data and do not close their connections.
+
+        Peers detect the failure through their inactivity probes.
+        """
         self._down[host] = None
         self._trouble = True
         for end in self._ends:
@@ -175,13 +186,12 @@ class Network:
         self._calm_down()
 
     def host_up(self, host: str) -> None:
-        """The host has power again. Connections to its old processes are reset when the other side next sends
-        something."""
+        """Power on a host. Connections to its former processes are reset when the peer next sends data."""
         self._down.pop(host, None)
         self._relax()
 
     def blocked(self, source: str, target: str, port: str) -> bool:
-        """Whether nothing gets from host ``source`` to host ``target`` now, on the connections of ``port``."""
+        """Return whether traffic from host ``source`` to host ``target`` is blocked on the connections of ``port``."""
         if not self._trouble:
             return False
         if source in self._down or target in self._down:
@@ -201,12 +211,11 @@ class Network:
         self._calm_down()
 
     def _calm_down(self) -> None:
-        """Check whether the last trouble is over. A host without power does not count once no connection to it is
-        left."""
+        """Recompute ``calm``. A powered-off host no longer counts once all connections to it are gone."""
         self.calm = not (self._cuts or self.weather.hosts or any(map(self._hinders, self._ends)))
 
     def _hinders(self, end: End) -> bool:
-        """Whether anything could keep a message that is sent here from arriving."""
+        """Return whether the state of this end could prevent a message from being delivered."""
         if not (end.open or end.peer.open):
             return end.owner.paused and end.owner.alive
         return bool(end.gone or end.held) or end.owner.paused or (end.open and not end.number)
@@ -214,7 +223,7 @@ class Network:
     # -- connecting -----------------------------------------------------------------------------------------------
 
     def listen(self, process: Host) -> bool:
-        """Take the process's address; returns False while another process has it."""
+        """Bind the process to its address. Return False if another live process is using it."""
         holder = self._listeners.get(process.address)
         if holder is not None and holder is not process and holder.alive:
             return False
@@ -226,7 +235,10 @@ class Network:
             del self._listeners[process.address]
 
     def connect(self, process: Host, number: int, address: str, until_us: int, attempt: int = 0) -> None:
-        """Try until ``until_us``: ``process.established(number, end)`` or ``refused(number)`` follows, or nothing."""
+        """Try to connect until ``until_us``.
+
+        The result is a call to ``process.established`` or ``process.refused``. Neither is called on a timeout.
+        """
         host, port = split(address)
         own = split(process.address)[0]
         now = self._clock.now
@@ -260,13 +272,12 @@ class Network:
             server.accepted(far)
         process.established(number, near)
         if server.paused:
-            self._watch()  # the process itself has not accepted yet, only its kernel
+            self._watch()  # The kernel has accepted the connection, but the stopped process has not.
 
-    # -- carrying ---------------------------------------------------------------------------------------------------
+    # -- delivery ---------------------------------------------------------------------------------------------------
 
     def send(self, end: End, envelope: Envelope, message: Message, routine: bool) -> None:
-        """Deliver to the other end, after everything that was sent before. Routine messages make no choice on the
-        tape."""
+        """Deliver a message after all earlier ones. Routine messages do not consume a choice from the schedule."""
         if not end.open:
             end.sends -= 1
             return
@@ -286,7 +297,7 @@ class Network:
         clock.post(at, self._deliver, (end, envelope, message))
 
     def _loses(self, end: End, message: Message) -> bool:
-        """Tell the listeners to single messages; returns whether a listener drops this message."""
+        """Pass a message to the ``drop`` and ``tap`` hooks, and return whether it is dropped."""
         if self.drop is not None and self.drop(end.owner.address, end.peer.owner.address, message):
             return True
         if self.tap is not None:
@@ -295,7 +306,7 @@ class Network:
         return False
 
     def close(self, end: End) -> None:
-        """The owner closes its end; the other end learns of it after everything that was sent."""
+        """Close this end. The peer sees the end of the stream after all messages sent so far."""
         if not end.open:
             return
         end.open = False
@@ -303,8 +314,7 @@ class Network:
         self._clock.post(end.tail_us, self._end_arrives, end)
 
     def _deliver(self, parcel: Parcel) -> None:
-        """Deliver a message where nothing is in the way, which is nearly always; otherwise leave it to
-        :meth:`_arrive`."""
+        """Deliver a message directly in the common fault-free case, otherwise through :meth:`_arrive`."""
         source, envelope, message = parcel
         end = source.peer
         if self.calm and end.open:
@@ -319,12 +329,12 @@ class Network:
             self._calm_down()
 
     def _arrive(self, source: End, item: Item) -> None:
-        """Something arrives at the other side, unless its link is slow or lossy."""
+        """Pass an item on to the peer, unless a link fault delays it."""
         if not (self.weather.hosts and self.weather.delays(source, source.host, source.peer.host, item)):
             self._pass_on(source, item)
 
     def _pass_on(self, source: End, item: Item) -> None:
-        """Something arrives at the other side, unless the direction is cut; then the sender's kernel keeps it."""
+        """Deliver an item to the peer. If the direction is blocked, the sender's kernel holds it instead."""
         end = source.peer
         if source.gone:
             return
@@ -339,7 +349,7 @@ class Network:
             if item is None or not source.open:
                 self._ends.pop(source, None)
                 self._ends.pop(end, None)
-            elif end.gone or end.held:  # of a host without power, or of a dead process with a message held back
+            elif end.gone or end.held:  # The peer lost power, or it died and a partition still holds its data.
                 self._clock.post(self._clock.now + self.delay_us, self._reset, source)
             return
         end.heard_us = self._clock.now
@@ -352,13 +362,15 @@ class Network:
             owner.received(end, item[0], item[1])
 
     def _obstructed(self, end: End) -> bool:
-        """Whether one of the two directions is cut: TCP stops without acknowledgements."""
+        """Return whether either direction is blocked. TCP cannot make progress without acknowledgements."""
         return self.blocked(end.host, end.peer.host, end.port) or self.blocked(end.peer.host, end.host, end.port)
 
     def _stalls(self, source: End) -> bool:
-        """Whether the sender's kernel keeps new data because acknowledgements are lost. It still sends some until a
-        retransmission is due, 200 ms after the first or second segment that was not acknowledged (measured on Linux
-        with heartbeats every 167 and 333 ms: three and one of them arrived)."""
+        """Return whether the sender's kernel holds new data because acknowledgements are being lost.
+
+        The kernel keeps sending until a retransmission is due, 200 ms after the first or second unacknowledged segment.
+        On Linux, three heartbeats arrived with an interval of 167 ms, and one with an interval of 333 ms.
+        """
         if not self.blocked(source.peer.host, source.host, source.port):
             return False
         now = self._clock.now
@@ -370,7 +382,7 @@ class Network:
         return False
 
     def end_of_stream(self, end: End) -> None:
-        """The owner reads the end of the stream."""
+        """Close this end and notify its owner that the stream has ended."""
         if end.open:
             end.open = False
             self._ends.pop(end, None)
@@ -379,12 +391,12 @@ class Network:
                 end.owner.closed(end)
 
     def _reset(self, end: End) -> None:
-        """Close an end whose connection the other side's kernel does not know any more."""
+        """Close an end whose connection is no longer known to the peer's kernel, unless the reset is blocked."""
         if not self.blocked(end.peer.host, end.host, end.port):
             self.end_of_stream(end)
 
     def _retransmit_later(self, end: End) -> None:
-        """Send again after a pause that has doubled with each attempt while the direction was cut."""
+        """Schedule the next retransmission. The timeout has doubled with each attempt during the partition."""
         pause, at = RETRANSMIT_US, end.stuck_us + RETRANSMIT_US
         while at <= self._clock.now:
             pause *= 2
@@ -404,39 +416,39 @@ class Network:
     # -- processes ----------------------------------------------------------------------------------------------------
 
     def died(self, process: Host) -> None:
-        """A process has ended: its kernel closes its connections."""
+        """Close the listener and connections of a terminated process, as its kernel would."""
         self.unlisten(process)
         for end in [end for end in self._ends if end.owner is process]:
             self.close(end)
 
     def stopped(self) -> None:
-        """A process was paused, and answers no probes."""
+        """Start the inactivity timeouts after a process was paused, because it no longer replies to probes."""
         self.calm = False
         self._watch()
 
     def ends_of(self, process: Host) -> list[End]:
-        """The process's open ends, the oldest first."""
+        """Return the process's open connection ends, oldest first."""
         return [end for end in self._ends if end.owner is process and end.open]
 
     def resumed(self) -> None:
-        """A process goes on: peers may have fallen silent for it meanwhile."""
+        """Recheck connections after a process resumes, because peers may have become unresponsive meanwhile."""
         self._calm_down()
         self._watch()
 
-    # -- silence ------------------------------------------------------------------------------------------------------
+    # -- inactivity probes --------------------------------------------------------------------------------------------
 
     def _silent(self, end: End) -> bool:
-        """Whether nothing comes from the other end, now or soon."""
+        """Return whether the peer is powered off, paused or partitioned."""
         peer = end.peer
         return peer.gone or peer.owner.paused or (self._trouble and self._obstructed(end))
 
     def _watch(self) -> None:
-        """Somebody may have fallen silent: let each end that hears nothing give up after two probe intervals."""
+        """Schedule a timeout of two probe intervals for each open end whose peer has become unresponsive."""
         now = self._clock.now
         for end in list(self._ends):
             if end.open and not end.watched and self._silent(end):
                 interval = end.owner.probe_ms * MS
-                # an idle connection answered each probe, so the last sign of life is at most one interval old
+                # The idle peer replied to every probe, so it was last heard from at most one interval ago.
                 shortest = min(interval, end.peer.owner.probe_ms * MS)
                 heard = now - (now - end.heard_us) % shortest
                 end.heard_us = max(end.heard_us, heard)

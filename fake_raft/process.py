@@ -37,23 +37,26 @@ from fake_raft.status import Ages, CommandReply, ServerStatus, ages_of, status_l
 
 UNKNOWN_CLUSTER = "unknown cluster"
 ELECTION_RANGE_MS = 1000
-"""The random part of every election timeout, whatever the election timer (ovsdb/raft.c)."""
+"""The range of the random part of an election timeout. It does not depend on the election timer (ovsdb/raft.c)."""
 FAILED_TERMS = 2
-"""After more terms than these without a leader, the usual choice of that part differs from term to term."""
+"""The number of terms without a leader after which the default election jitter varies by term."""
 
 LISTEN_RETRY_US = 1_000_000
 
 
 class Begun(NamedTuple):
-    """A process has opened its file."""
+    """A journal event: a process has opened its file."""
 
     header: Header
     records: tuple[Record, ...]
 
 
 class Ended(NamedTuple):
-    """A process has ended. ``lost`` are the records that were lost with the machine's power; ``term`` and ``vote`` are
-    what the server knew to be durable."""
+    """A journal event: a process has terminated.
+
+    ``lost`` holds the records discarded by a power loss. ``term`` and ``vote`` are the values that the server knew to
+    be durable.
+    """
 
     lost: tuple[Record, ...]
     term: int
@@ -61,11 +64,11 @@ class Ended(NamedTuple):
 
 
 Journal: TypeAlias = "list[tuple[int, Process, Record | Rewrite | Begun | Ended]]"
-"""What all processes write to their files, in order of time (microseconds), for judges."""
+"""The file writes of all processes in time order (microseconds), recorded for the checkers."""
 
 
 class Process:
-    """One process. ``name`` tells processes apart when nothing else does: it staggers election timeouts."""
+    """One server process. ``name`` breaks the symmetry between processes by staggering their election timeouts."""
 
     def __init__(
         self,
@@ -84,12 +87,12 @@ class Process:
         self._profile = profile
         self.alive = self.paused = False
         self._started = False
-        """Whether it ever was; ``_server`` and ``_state`` are set then."""
+        """Whether the process was ever started. If so, ``_server`` and ``_state`` are set."""
         self._server: Server
         self._state: State
         self._dropped = False
         self._running = False
-        """Whether it is alive and has the database."""
+        """Whether the process is alive and has not dropped the database."""
         self._transactions = Transactions()
         self.address = address
         self.port = split(address)[1]
@@ -98,7 +101,7 @@ class Process:
         self.disk = disk
         self.ends: dict[int, End] = {}
         self.on_applied: list[Callable[[Process, int, str], None]] = []
-        self.journal: Journal | None = None  # set to a list to record everything that is written
+        self.journal: Journal | None = None  # Set this to a list to record all writes.
         self._wake = 0
         self._sessions: dict[int, Session] = {}
         self._syncer = Syncer(clock, choices, disk, self._synced, self.name)
@@ -116,32 +119,32 @@ class Process:
 
     @property
     def idle_state(self) -> State | None:
-        """The server's state, if it runs and no client waits for it."""
+        """The server's state, or None if it is not running, is paused or has pending transactions."""
         return self._state if self._running and not self.paused and not self._transactions.waiting else None
 
-    # -- what can be read ---------------------------------------------------------------------------------------------
+    # -- status -------------------------------------------------------------------------------------------------------
 
     def ages(self) -> Ages:
-        """The parts of :meth:`status` that change with time alone. Only for a server that has a status."""
+        """Return the time-dependent fields of :meth:`status`. Call this only if the server has a status."""
         return ages_of(self._state, self._clock.now // MS)
 
     @property
     def health(self) -> tuple[str, str] | None:
-        """The ``Status`` and ``Role`` lines of :meth:`status` alone."""
+        """The ``Status`` and ``Role`` lines of :meth:`status`, or None if the server is not running."""
         return (status_line(self._state), self._state.role) if self._running else None
 
     @property
     def state(self) -> State | None:
-        """What :meth:`status` is made of, for readers that need few of its fields and ask often."""
+        """The state behind :meth:`status`, for callers that frequently read a few fields."""
         return self._state if self._running else None
 
     @property
     def error(self) -> str:
-        """What appctl answers when there is no status."""
+        """The error that ovs-appctl reports when no status is available."""
         return UNKNOWN_CLUSTER if self._dropped else "" if self.alive else "no server"
 
     def status(self) -> ServerStatus | None:
-        """``cluster/status``; None when the process is gone or has dropped the database (see ``error``)."""
+        """Run ``cluster/status``. Return None if the process is dead or has dropped the database (see ``error``)."""
         return status_of(self._state, self._clock.now // MS) if self._running else None
 
     @property
@@ -159,8 +162,7 @@ class Process:
         return self._state.term if self._started else 0
 
     def rows(self) -> tuple[str, ...] | None:
-        """The rows that the server serves, in the order in which they were applied; None while it is joining or has no
-        database."""
+        """Return the served rows in the order applied, or None if the server is down, joining or has no database."""
         if not self._running or self._state.joining or self._state.lacks_database:
             return None
         return self._state.served
@@ -172,44 +174,49 @@ class Process:
 
     @property
     def answers_reads(self) -> bool:
-        """Whether a read is answered now. It is not while the log has a command that is not applied yet, as measured on
-        3.1.0 after a leader with an open write had lost its majority."""
+        """Whether the server currently responds to reads.
+
+        Reads block while the log has an unapplied command. This was measured on OVS 3.1.0 after a leader lost quorum
+        with a write pending.
+        """
         if not self._running or self._state.joining or self._state.lacks_database:
             return False
         return self._state.applied_eid == self._state.log.eid()
 
     def configuration(self) -> Servers:
-        """The latest configuration that the server knows, committed or not: sid -> address."""
+        """Return the server's latest configuration, committed or not, as addresses by server ID."""
         return dict(self._state.servers) if self._running else {}
 
     @property
     def probe_ms(self) -> int:
-        """The inactivity probe of this server's connections (ovsdb/raft.c). Kept after its end, as a process that
-        sleeps may still read the probes of a peer that is gone."""
+        """The inactivity probe interval of this server's connections (ovsdb/raft.c).
+
+        It remains available after the process dies, because a paused peer may still read its probes later.
+        """
         return self._state.probe_ms if self._started else 1000
 
     # -- commands of ovs-appctl ---------------------------------------------------------------------------------------
 
     def kick(self, text: str) -> CommandReply:
-        """``cluster/kick``."""
+        """Run ``cluster/kick``."""
         return self._ask(lambda server, now: server.kick(now, text, self._pick_target(), self._leave_jitter()))
 
     def leave(self) -> CommandReply:
-        """``cluster/leave``."""
+        """Run ``cluster/leave``."""
         return self._ask(lambda server, now: server.leave(now, self._pick_target(), self._leave_jitter()))
 
     def change_election_timer(self, milliseconds: int) -> CommandReply:
-        """``cluster/change-election-timer``."""
+        """Run ``cluster/change-election-timer``."""
         return self._ask(lambda server, now: server.change_election_timer(now, milliseconds))
 
     def compact(self) -> CommandReply:
-        """``ovsdb-server/compact``: writes a snapshot; a leader stays leader (measured on 3.1.0)."""
+        """Run ``ovsdb-server/compact`` to write a snapshot. A leader keeps its role (measured on OVS 3.1.0)."""
         if not self._running:
             return CommandReply(2, "no database by that name")
         return self._ask(lambda server, now: server.compact(now))
 
     def transfer_leadership(self) -> CommandReply:
-        """``cluster/failure-test transfer-leadership``: a leader hands over and steps down."""
+        """Run ``cluster/failure-test transfer-leadership``. A leader transfers leadership and steps down."""
 
         def hand_over(server: Server, now: int) -> Reply:
             server.transfer_leadership(now, self._pick_target())
@@ -235,10 +242,10 @@ class Process:
         span = self._state.timer // 10
         return self._choices.choose("leave delay", span) if self._profile.patient_leave and span > 1 else 0
 
-    # -- life ---------------------------------------------------------------------------------------------------
+    # -- lifecycle ----------------------------------------------------------------------------------------------
 
     def start(self) -> None:
-        """Open the file and begin. Raises :class:`fake_raft.StartRefused` with the server's own text."""
+        """Open the file and start the server. Raise :class:`fake_raft.StartRefused` if the file is rejected."""
         self._server = Server(self.disk, self._profile)
         self._started = True
         self._note(Begun(self.disk.header, tuple(self.disk.records)))
@@ -253,27 +260,28 @@ class Process:
             self._clock.call_later(LISTEN_RETRY_US, self._listen)
 
     def kill(self) -> None:
-        """SIGKILL: what was written stays written, peers are told by the kernel."""
+        """Simulate SIGKILL. Written records are preserved, and the kernel closes the connections."""
         if self.alive:
             self._note_end(())
             self._die()
             self._network.died(self)
 
     def lose_power(self) -> None:
-        """The machine stops: what was not synced is lost, and peers are not told (:meth:`Network.host_down` calls
-        this)."""
+        """Discard unsynced records and stop without notifying peers. :meth:`Network.host_down` calls this."""
         if self.alive:
             self._note_end(self.disk.records[self.disk.synced :])
             self._die()
             self._network.unlisten(self)
             self.disk.lose_power()
-        elif self._started and self.disk.synced < len(self.disk.records):  # it was killed just before
+        elif self._started and self.disk.synced < len(self.disk.records):  # It was killed with unsynced records.
             self._note_end(self.disk.records[self.disk.synced :])
             self.disk.lose_power()
 
     def exit(self) -> None:
-        """``ovs-appctl exit``: a leader hands over, then the process exits. SIGTERM does not: it is :meth:`kill`
-        (measured on 3.1.0, 3.5.0 and 4.0)."""
+        """Run ``ovs-appctl exit``. A leader transfers leadership before the process exits.
+
+        SIGTERM causes no transfer, so use :meth:`kill` to simulate it (measured on OVS 3.1.0, 3.5.0 and 4.0).
+        """
         if self._running and not self.paused:
             server = self._server
             server.transfer_leadership(self._clock.now // MS, self._pick_target(), step_down=False)
@@ -291,7 +299,7 @@ class Process:
         self._sessions.clear()
 
     def pause(self) -> None:
-        """SIGSTOP."""
+        """Simulate SIGSTOP."""
         if self.alive and not self.paused:
             self.paused = True
             self._paused_us = self._clock.now
@@ -299,7 +307,7 @@ class Process:
             self._network.stopped()
 
     def unpause(self) -> None:
-        """SIGCONT: what arrived is read, and time has passed."""
+        """Simulate SIGCONT: process the messages that arrived and the timers that expired during the pause."""
         if not self.paused:
             return
         self.paused = False
@@ -307,7 +315,7 @@ class Process:
         if self.alive:
             backlog = Backlog(self._network, self, self._paused_us)
             late, self._late = self._late, 0
-            if late:  # what became durable while it was stopped
+            if late:  # A sync completed while the process was stopped.
                 self._synced(late)
             goes_on = True
             while goes_on:
@@ -320,11 +328,10 @@ class Process:
     # -- clients ----------------------------------------------------------------------------------------------------
 
     def execute(self, data: str, done: Done) -> None:
-        """A client's transaction: ``done(True)`` is called when it is committed, ``done(False)`` if the database is
-        dropped.
+        """Submit a client transaction. Call ``done(True)`` on commit, or ``done(False)`` if the database is dropped.
 
-        Nothing is called while there is no leader. An attempt without an answer is sent again, as the server does
-        (at-least-once).
+        The transaction stays pending while there is no leader. Like the real server, the process retries an attempt
+        that gets no reply (at-least-once delivery).
         """
         if not self._running:
             done(False)
@@ -335,8 +342,7 @@ class Process:
         self._perform(self._server.finish())
 
     def hang_up(self, done: Done) -> None:
-        """The client of :meth:`execute` gives up, and ``done`` is not called any more. What was sent may still be
-        committed."""
+        """Disconnect a client of :meth:`execute`. ``done`` is not called, but the transaction may still commit."""
         self._transactions.drop(done)
 
     def _submit(self) -> None:
@@ -345,7 +351,7 @@ class Process:
             self._fail()
 
     def _fail(self) -> None:
-        """A leader could not write what its own client asked for: it keeps its role and does nothing more."""
+        """Halt a leader that could not write a local client's command. It keeps its role but does nothing more."""
         self.disk.unwritten += 1
         self.disk.holes = True
         self._state.died = True
@@ -384,16 +390,19 @@ class Process:
                 self._perform(self._server.finish())
 
     def _asked_to_wake(self, effect: Wake) -> None:
-        """Wake the server at the time it asks for, unless an effect before it has asked for an earlier time."""
+        """Schedule the requested wake-up, unless an earlier time has superseded it."""
         if effect[0] == self._state.wake:
             self._wake = wake = self._wake + 1
             clock, at = self._clock, effect[0] * MS
             clock.post(at if at > clock.now else clock.now, self._woken, wake)
 
     def _draw_election(self) -> int:
-        """The random part of an election timeout (ms). The usual choice gives each server a fixed one, until elections
-        have failed again and again: with the pre-vote, two servers that always time out in the same order can stay one
-        term apart for ever. Real ones draw anew each time, and so get out of it."""
+        """Return the random part of an election timeout in milliseconds.
+
+        The default choice gives each server a fixed value until elections have failed repeatedly, and then varies it by
+        term. With pre-vote, two servers that always time out in the same order could stay one term apart forever. Real
+        servers avoid this by picking a new random value each time.
+        """
         s, chosen, stagger = self._state, self._choices.choose(self._jitter, ELECTION_RANGE_MS), self._stagger
         if not chosen and self._profile.pre_vote is not PreVote.NONE and s.term - s.log.last_term > FAILED_TERMS:
             stagger = zlib.crc32(f"{s.term} {self.name}".encode())
@@ -404,8 +413,8 @@ class Process:
             callback(self, effect.position, effect.data)
 
     def _rewrite(self, effect: Rewrite) -> None:
-        self._note(Rewrite(effect.header, list(effect.records)))  # a copy: records are appended to this one
-        if self.disk.full:  # a snapshot is written beside the file first
+        self._note(Rewrite(effect.header, list(effect.records)))  # Copy the list, because the disk appends to it.
+        if self.disk.full:  # A snapshot is first written to a separate file, which needs space.
             self.disk.unwritten += 1
             self.disk.holes = True
             return
@@ -444,7 +453,7 @@ class Process:
     # -- time and disk ----------------------------------------------------------------------------------------------
 
     def _woken(self, wake: int) -> None:
-        """Tick, unless another time was set since."""
+        """Send a tick to the server, unless this wake-up has been superseded."""
         if wake != self._wake or not self._running or self.paused:
             return
         s, network = self._state, self._network
@@ -452,7 +461,7 @@ class Process:
         waits = s.election_at is None and self._clock.now < s.election_min * MS and not (s.joining or s.commands)
         is_routine = (role is LEADER or waits) and not s.leaving and not self._transactions.waiting
         self._event(self._tick())
-        if is_routine and s.role is role:  # to send heartbeats, count answers or wait on changes nothing in its status
+        if is_routine and s.role is role:  # Heartbeats, quorum checks and waiting do not change the status.
             network.changes = changes
 
     def _tick(self) -> Tick:
@@ -470,7 +479,7 @@ class Process:
     # -- connections (fake_raft.network.Host) -------------------------------------------------------------------------
 
     def accepted(self, end: End) -> None:
-        """A peer connected to us."""
+        """Handle an incoming connection."""
         if not self._running:
             self._network.close(end)
             return
@@ -479,7 +488,7 @@ class Process:
         self._event(Accepted(end.number))
 
     def established(self, number: int, end: End) -> None:
-        """A connection that this process dialled is established."""
+        """Handle the establishment of an outgoing connection."""
         session = self._sessions.get(number)
         if session is None or not session.established(end):
             self._network.close(end)
@@ -488,13 +497,13 @@ class Process:
         self._event(Up(number))
 
     def refused(self, number: int) -> None:
-        """Nobody listens at that address."""
+        """Handle a connection attempt that was refused because no process listens at the address."""
         session = self._sessions.get(number)
         if session is not None:
             session.failed()
 
     def closed(self, end: End) -> None:
-        """A connection has ended: by the other side, by a probe, or because this process redials."""
+        """Handle a connection that was closed by the peer, by an inactivity probe, or in order to reconnect."""
         number = end.number
         if self.ends.get(number) is not end:
             return
@@ -506,7 +515,7 @@ class Process:
             self._event(Down(number))
 
     def received(self, end: End, envelope: Envelope, message: Message) -> None:
-        """A message arrived."""
+        """Pass an incoming message to the server and perform the resulting effects."""
         if self._running:
             s = self._state
             repeats = s.repeats
@@ -530,4 +539,4 @@ PERFORM: dict[type, Callable[[Process, Any], None]] = {
     Redial: Process._redial,
     Left: Process._drop_database,
 }
-"""What a process does for each effect, other than to send and to save."""
+"""The handler for each type of effect, except for sending messages and saving records."""

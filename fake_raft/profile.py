@@ -1,4 +1,4 @@
-"""OVS releases as values: which of raft's rules a server follows (ovsdb/raft.c)."""
+"""Profiles that describe how Raft behavior differs between OVS releases (ovsdb/raft.c)."""
 
 from __future__ import annotations
 
@@ -7,7 +7,10 @@ from enum import Enum
 
 
 class PreVote(Enum):
-    """No pre-vote; the first one, which leaders and earlier voters grant to anybody; the present one."""
+    """The pre-vote variant. In ``EARLY``, leaders and servers that have already voted grant any pre-vote.
+
+    ``NONE`` has no pre-vote, and ``FULL`` is the current implementation.
+    """
 
     NONE = "none"
     EARLY = "early"
@@ -16,15 +19,18 @@ class PreVote(Enum):
 
 @dataclass(frozen=True, slots=True)
 class Profile:
-    """One family of releases, as switches.
+    """The behavior flags shared by a family of OVS releases.
 
-    ``pre_vote``: see :class:`PreVote`. ``join_by_commit``: a joiner becomes a member by seeing its own addition
-    committed or by being elected, additions are dropped with leadership, leadership goes to the most up-to-date
-    server, and a joiner's connections are probed after ten minutes only. ``patient_leave``: a leaving leader hands
-    over before it asks, a leaver campaigns, and a second request does not get "already gone" before the removal is
-    committed (without it: premature success). ``drops_disruptive``: a vote request that would disturb a live leader is
-    dropped instead of answered, and pre-votes don't count in the real election. ``resets_strangers``: a connection
-    that carries a wrong cluster or server id is closed.
+    Attributes:
+        pre_vote: See :class:`PreVote`.
+        join_by_commit: A joining server becomes a member when it sees its addition committed or is elected. Pending
+            additions are dropped when leadership is lost, and transfers prefer the most up-to-date server. A joining
+            server probes its connections only after ten minutes.
+        patient_leave: A leaving leader transfers leadership before requesting removal, and a leaving server can
+            campaign. A repeated request does not report success before the removal commits, as it otherwise does.
+        drops_disruptive: A vote request that would disrupt a live leader gets no reply, and pre-votes do not count
+            in the real election.
+        resets_strangers: A connection is closed if a message has the wrong cluster or server ID.
     """
 
     name: str
@@ -40,7 +46,7 @@ OVS_3_5 = Profile("3.5", PreVote.EARLY, True, False, False, False)
 OVS_NEWEST = Profile("newest", PreVote.FULL, True, True, True, True)
 
 NEVER = 1 << 30
-"""A patch level that a branch never reached."""
+"""A patch level that no release reaches, used for branches that never received a fix."""
 
 JOIN_FIX = {(2, 17): 10, (3, 0): 7, (3, 1): 5, (3, 2): 3, (3, 3): 1}
 LEAVE_FIX = {(3, 3): 5, (3, 4): 3, (3, 5): 1}
@@ -49,10 +55,10 @@ PRE_VOTE_FIX = {(3, 3): 9, (3, 4): 6, (3, 5): 4, (3, 6): 3, (3, 7): 1}
 
 
 def by_version(version: str) -> Profile:
-    """The profile of a release such as ``3.1`` (that is 3.1.0), ``3.5.2`` or ``newest``, the development branch.
+    """Return the profile for a release such as ``3.1`` (meaning 3.1.0), ``3.5.2`` or ``newest`` (development branch).
 
-    Each fix is known with its first release per branch (ovsdb/raft.c). Raises ValueError for anything that is
-    no release from 2.17 on.
+    The tables above give the first release on each branch that has each fix (ovsdb/raft.c). Raise ValueError if
+    ``version`` is malformed or older than 2.17.
     """
     if version == "newest":
         return OVS_NEWEST

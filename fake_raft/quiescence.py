@@ -1,4 +1,4 @@
-"""Whether a cluster has nothing to do, so that the next write can only succeed."""
+"""Detect an idle cluster, in which the next write is certain to succeed."""
 
 from __future__ import annotations
 
@@ -7,8 +7,11 @@ from fake_raft.state import FOLLOWER, LEADER, State
 
 
 def at_rest(process: Process) -> bool:
-    """Whether ``process`` leads, it and all connected servers have the same data and nothing to do, and they are a
-    majority: the next write will be committed at once, if no link or disk is in the way."""
+    """Return whether ``process`` is the leader of an idle quorum.
+
+    The leader and all connected servers must have the same data and no pending work. The next write then commits
+    immediately, unless a link or disk fault prevents it.
+    """
     s = process.idle_state
     if s is None or not _leads(s):
         return False
@@ -26,7 +29,7 @@ def at_rest(process: Process) -> bool:
 
 
 def _leads(s: State) -> bool:
-    """Whether the leader has committed everything, and has no request to answer."""
+    """Return whether the server is a leader that has committed everything and has no pending requests."""
     return (
         s.role is LEADER
         and not (s.leaving or s.joining or s.left or s.died or s.tend or s.out)
@@ -39,7 +42,7 @@ def _leads(s: State) -> bool:
 
 
 def _follows(f: State, s: State) -> bool:
-    """Whether a follower has everything that its leader has, and nothing else to do."""
+    """Return whether ``f`` is an idle follower that is fully up to date with the leader ``s``."""
     return (
         f.role is FOLLOWER
         and f.leader == s.sid

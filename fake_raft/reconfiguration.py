@@ -10,7 +10,7 @@ from fake_raft.state import CAUGHT_UP, COMMITTING, REMOVE, STABLE, Peer, State
 
 
 def reconfigure(s: State) -> None:
-    """Finish what has been committed, then begin at most one further change: additions before removals."""
+    """Complete the committed changes, then start at most one more. Additions take precedence over removals."""
     if s.log.config_after(s.commit):
         return
     for peer in s.peers.values():
@@ -29,13 +29,13 @@ def reconfigure(s: State) -> None:
             return
     for sid, peer in s.peers.items():
         if peer.phase == REMOVE:
-            # Taken out before the entry is sent: the removed server never gets the entry that removes it.
+            # The server is removed before the entry is sent, so it never receives the entry that removes it.
             s.removing = peer
             change(s, {known: s.peers[known] for known in s.servers if known != sid})
             return
 
 
 def change(s: State, peers: dict[str, Peer]) -> None:
-    """Put a configuration in force and propose it."""
+    """Apply a configuration locally and propose it."""
     s.set_peers(peers)
     elections.propose(s, Entry(s.term, servers=s.servers))

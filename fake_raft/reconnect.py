@@ -1,4 +1,4 @@
-"""One outgoing connection of a process with its retries, as lib/reconnect.c: 1, 2, 4, 8 s between attempts."""
+"""An outgoing connection that retries like lib/reconnect.c, with 1, 2, 4 and 8 seconds between attempts."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ MIN_BACKOFF_MS, MAX_BACKOFF_MS = 1000, 8000
 
 
 class Session:
-    """Keeps dialling ``address`` until ``stop``. ``end`` is the live connection, if any."""
+    """A session that reconnects to ``address`` until it is stopped. ``end`` is the live connection, if any."""
 
     __slots__ = ("_backoff_ms", "_clock", "_connected_us", "_network", "_owner", "_timer", "address", "end", "number")
 
@@ -26,7 +26,7 @@ class Session:
         self._dial()
 
     def stop(self) -> None:
-        """Close for good."""
+        """Close the connection and stop retrying."""
         if self._timer is not None:
             self._timer.cancel()
             self._timer = None
@@ -40,7 +40,7 @@ class Session:
         self._network.connect(self._owner, self.number, self.address, self._clock.now + patience)
 
     def established(self, end: End) -> bool:
-        """The connection is established; returns False if it is not wanted any more."""
+        """Adopt an established connection. Return False if it is no longer needed."""
         if self.end is not None or self._timer is None:
             return False
         self._timer.cancel()
@@ -50,11 +50,11 @@ class Session:
         return True
 
     def failed(self) -> None:
-        """Refused, or no answer in time."""
+        """Back off after a connection attempt was refused or timed out."""
         self._back_off(escalate=True)
 
     def lost(self) -> None:
-        """The connection ended: a short life counts as a failure."""
+        """Schedule a reconnect after the connection closed. A short-lived connection counts as a failed attempt."""
         end, self.end = self.end, None
         lived_us = end.heard_us - self._connected_us if end is not None else 0
         self._back_off(escalate=lived_us < self._backoff_ms * MS)

@@ -26,7 +26,7 @@ ABORT = "assertion raft->commit_index < raft->log_end failed in raft_peek_next_e
 
 
 def heartbeat(s: State) -> None:
-    """An empty request to everybody in the configuration: every T/3, and after each commit."""
+    """Send an empty append request to all other members, every third of the election timer and after each commit."""
     key = (s.term, s.commit, s.log.end)
     routine = key == s.beats_key
     if not routine:
@@ -45,14 +45,14 @@ def heartbeat(s: State) -> None:
 
 
 def send_entries(s: State, peer: Peer, count: int) -> None:
-    """Send ``count`` entries from the server's next index on (0: to find out whether its log matches)."""
+    """Send ``count`` entries starting at the peer's next index. A count of 0 only checks whether its log matches."""
     previous = peer.next_index - 1
     entries = s.log.slice(previous + 1, previous + 1 + count) if count else ()
     s.send(peer.sid, request_after(s, previous, entries))
 
 
 def request_after(s: State, previous: int, entries: tuple[Entry, ...]) -> AppendRequest:
-    """A request with the entries that follow index ``previous``."""
+    """Build an append request for the entries that follow index ``previous``."""
     return AppendRequest(s.term, previous, s.log.term_at(previous), s.commit, entries)
 
 
@@ -60,7 +60,7 @@ def request_after(s: State, previous: int, entries: tuple[Entry, ...]) -> Append
 
 
 def append_request(s: State, source: str, request: AppendRequest) -> None:
-    """The term is the current one. Nobody asks whether the sender is in the configuration."""
+    """Handle an append request in the current term. The sender does not have to be in the configuration."""
     reply = s.beat_reply
     if (
         request is s.beat
@@ -87,7 +87,7 @@ def append_request(s: State, source: str, request: AppendRequest) -> None:
 
 
 def answer(s: State, source: str, request: AppendRequest, *, ok: bool) -> None:
-    """Take over the leader's commit index if the logs match, and answer."""
+    """Reply to an append request, first adopting the leader's commit index if the logs match."""
     _, previous, _, commit, entries = request
     count = len(entries)
     if ok and commit > s.commit:
@@ -99,7 +99,7 @@ def answer(s: State, source: str, request: AppendRequest, *, ok: bool) -> None:
 
 
 def check_and_write(s: State, source: str, request: AppendRequest) -> None:
-    """See whether the logs match, where the request may begin below the own snapshot."""
+    """Check that the logs match, write any new entries and reply. The request may overlap the local snapshot."""
     previous, entries = request.prev_index, request.entries
     base = s.log.start - 1
     if previous < base:
@@ -124,7 +124,7 @@ def check_and_write(s: State, source: str, request: AppendRequest) -> None:
 
 
 def write_entries(s: State, first: int, entries: tuple[Entry, ...]) -> None:
-    """Write what is new; what conflicts goes, committed or not, and configurations come and go with it."""
+    """Write the new entries, truncating conflicting ones even if committed, and update the configuration to match."""
     reconfigured = False
     offset, count = 0, len(entries)
     while offset < count and first + offset < s.log.end:
@@ -146,7 +146,7 @@ def write_entries(s: State, first: int, entries: tuple[Entry, ...]) -> None:
 
 
 def update_commit(s: State, commit: int) -> bool:
-    """Everything up to ``commit`` is committed; returns whether that is new."""
+    """Advance the commit index to ``commit``, and return whether it changed."""
     if commit <= s.commit:
         return False
     log = s.log
@@ -158,7 +158,7 @@ def update_commit(s: State, commit: int) -> bool:
 
 
 def committed(s: State, entry: Entry) -> None:
-    """One entry is committed: commands end, timers change, configurations are settled."""
+    """Handle a newly committed entry: complete its command, apply its timer, or finish its membership change."""
     _, _, servers, timer, eid = entry
     if eid is not None and s.commands:
         commands.committed(s, eid)
@@ -178,7 +178,7 @@ def committed(s: State, entry: Entry) -> None:
 
 
 def settle(s: State) -> None:
-    """After each event: read what is committed into the database, as the server's main loop does."""
+    """Apply the committed entries to the database, as the server's main loop does after each event."""
     if s.commit >= s.log.end:
         s.died = True
         s.out.append(Died(ABORT))
@@ -219,7 +219,7 @@ def append_reply(s: State, source: str, reply: AppendReply) -> None:
         if peer.next_index <= known:
             peer.next_index = known + 1
         if known > peer.match_index:
-            # Never lowered: what a server once had counts, even if its disk is another one now.
+            # The match index never decreases, even if the peer's disk has since been replaced.
             peer.match_index = known
             consider(s)
     else:
@@ -229,7 +229,7 @@ def append_reply(s: State, source: str, reply: AppendReply) -> None:
 
 
 def catch_up(s: State, peer: Peer) -> None:
-    """Send what the server lacks: a snapshot, entries, or nothing; then a joiner may be voted in."""
+    """Send the peer the snapshot or entries that it lacks. If a joining server has caught up, try to add it."""
     if peer.next_index < s.log.start:
         send_snapshot(s, peer)
     elif peer.next_index < s.log.end:
@@ -240,7 +240,7 @@ def catch_up(s: State, peer: Peer) -> None:
 
 
 def own_entry_durable(s: State, index: int) -> None:
-    """The own log up to ``index`` is on disk: only now does it count."""
+    """Record that the local log is durable up to ``index``. Only then does the leader's copy count for a commit."""
     if s.role is LEADER:
         me = s.peers.get(s.sid)
         if me is not None and index > me.match_index:
@@ -250,8 +250,10 @@ def own_entry_durable(s: State, index: int) -> None:
 
 
 def consider(s: State) -> None:
-    """Commit the highest entry of the own term that a majority of the latest configuration has; the leader counts
-    only while it is in it."""
+    """Commit the highest entry of the current term that a majority of the latest configuration has stored.
+
+    The leader counts towards the majority only while it is in that configuration.
+    """
     have = [peer.match_index for peer in s.peers.values() if peer.match_index > s.commit]
     if len(have) <= len(s.peers) // 2:
         return
@@ -265,7 +267,7 @@ def consider(s: State) -> None:
 
 
 def send_snapshot(s: State, peer: Peer) -> None:
-    """One at a time for each server; carries the latest timer, and the configuration as of the snapshot."""
+    """Send the snapshot unless one is in flight. It carries the latest timer and the snapshot's configuration."""
     if peer.snapshotting:
         return
     log = s.log
@@ -276,7 +278,7 @@ def send_snapshot(s: State, peer: Peer) -> None:
 
 
 def install_snapshot(s: State, source: str, request: InstallSnapshot) -> None:
-    """Take it if it reaches beyond the own log, and confirm it in any case. Says nothing about who leads."""
+    """Install a snapshot unless the local log extends past it, and always reply. The known leader is not updated."""
     s.reset_election()
     if request.last_index + 1 >= s.log.end:
         take(s, request)
@@ -284,8 +286,11 @@ def install_snapshot(s: State, source: str, request: InstallSnapshot) -> None:
 
 
 def take(s: State, request: InstallSnapshot) -> None:
-    """Replace the log by the snapshot. The file's header no longer says "joining", whichever servers are in the
-    configuration: a joiner that stops now has a useless file (ovsdb/raft.c)."""
+    """Replace the log with the snapshot.
+
+    The new header is no longer marked as joining, even if the configuration omits this server. A joining server that
+    stops at this point is left with an unusable file (ovsdb/raft.c).
+    """
     s.log.reset(request.last_index, request.last_term, request.servers, request.data, request.timer, request.eid)
     s.log_synced = s.log.end - 1
     s.commit = s.log.start - 1
@@ -297,7 +302,7 @@ def take(s: State, request: InstallSnapshot) -> None:
 
 
 def rewrite(s: State) -> None:
-    """A new file: snapshot header, what is left of the log, term and vote, commit index."""
+    """Rewrite the file with the snapshot header, the remaining entries, the term and vote, and the commit index."""
     log = s.log
     header = Header(
         s.name,
@@ -333,9 +338,9 @@ def install_snapshot_reply(s: State, source: str, reply: InstallSnapshotReply) -
 
 
 def compact(s: State) -> str | None:
-    """Write a snapshot of what was applied, in whatever role; returns the server's error text, if any."""
+    """Write a snapshot of the applied entries, in any role, and return the server's error message, if any."""
     if s.joining or s.lacks_database:
-        # There is no database yet, and the server does not look: 3.1.0, 3.5.0 and 4.0 crash (measured).
+        # There is no database yet, and OVS does not check for that. 3.1.0, 3.5.0 and 4.0 crash (measured).
         s.died = True
         s.out.append(Died(CRASH))
         return "no server"

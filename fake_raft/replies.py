@@ -1,4 +1,4 @@
-"""Answers to requests to add and remove servers: who gets them, and what they carry (ovsdb/raft.c)."""
+"""Build and route the replies to requests that add and remove servers (ovsdb/raft.c)."""
 
 from __future__ import annotations
 
@@ -7,17 +7,17 @@ from fake_raft.messages import AddServerReply, RemoveServerReply
 from fake_raft.state import State
 
 UNIXCTL = None
-"""The requester of a removal that a person asked for, who gets no second answer."""
+"""The requester of a removal started by an operator through unixctl. It gets no reply on completion."""
 
 
 def add_server_reply(s: State, sid: str, *, success: bool, comment: str) -> None:
-    """To the joiner, with the addresses of everybody else: this is how it learns them."""
+    """Reply to a joining server. The reply is also how it learns the addresses of the other members."""
     remotes = () if s.joining else tuple(peer.address for peer in s.others)
     s.send(sid, AddServerReply(success, comment, remotes))
 
 
 def remove_server_reply(s: State, target: str, requester: str | None, *, success: bool, comment: str) -> None:
-    """Sent to the requester, if that is a server, and always to the target, which alone acts on it."""
+    """Reply to the requester, if it is a server, and always to the target. Only the target acts on the reply."""
     if requester is not None:
         remove_reply_to(s, requester, target, success, comment)
     if requester != target:
@@ -33,6 +33,6 @@ def remove_reply_to(s: State, sid: str, target: str, success: bool, comment: str
 
 
 def finish_leaving(s: State) -> None:
-    """This server has left: the file says so for ever, and the database is dropped after the current event."""
+    """Record permanently in the file that this server has left. The database is dropped after the current event."""
     s.save(NoteRecord("left"))
     s.leaving, s.left = False, True

@@ -1,7 +1,7 @@
-"""One raft server: an event, and the effects that it has. No clock, no randomness, no input or output inside.
+"""The state machine of one Raft server, which maps events to effects without a clock, randomness or I/O.
 
-Effects are in order, and a message that tells of a term, a vote or an index is sent only after the event that says
-that these are durable. Times are milliseconds. Source: ovsdb/raft.c; docs/facts.md.
+Effects are ordered. A message that exposes a term, vote or index is sent only after that value is reported as durable.
+Times are in milliseconds. Sources: ovsdb/raft.c and docs/facts.md.
 """
 
 from __future__ import annotations
@@ -36,7 +36,10 @@ from fake_raft.state import LEADER, NEVER, DrawElection, Effect, EntryWait, Left
 
 
 class Tick(NamedTuple):
-    """Time passed: look at every deadline. ``choose`` and ``jitter`` (below T/10) are used by a leaver that leads."""
+    """An event that makes the server check all of its deadlines.
+
+    A leader that is leaving uses ``choose`` and ``jitter``, which is less than a tenth of the election timer.
+    """
 
     choose: int = 0
     jitter: int = 0
@@ -46,25 +49,25 @@ TICK = Tick()
 
 
 class ElectionArmed(NamedTuple):
-    """The host drew the random part of the election timeout (ms)."""
+    """An event that supplies the random part of the election timeout (ms)."""
 
     jitter: int
 
 
 class Accepted(NamedTuple):
-    """A peer connected to us; the number comes from :meth:`Server.number_connection`."""
+    """An event for an incoming connection. Its number comes from :meth:`Server.number_connection`."""
 
     connection: int
 
 
 class Up(NamedTuple):
-    """A dialled connection is established."""
+    """An event for an established outgoing connection."""
 
     connection: int
 
 
 class Down(NamedTuple):
-    """A connection ended, and not by our own HangUp."""
+    """An event for a connection that closed for any reason other than this server's HangUp."""
 
     connection: int
 
@@ -73,8 +76,10 @@ Event: TypeAlias = Tick | ElectionArmed | Accepted | Up | Down
 Reply: TypeAlias = tuple[int, str]
 
 TERM_CHECKED = frozenset((AppendReply, VoteReply, InstallSnapshot, InstallSnapshotReply, BecomeLeader))
-"""Messages that are dropped if their term is over, and that move this server to a later term. Two other kinds have
-rules of their own."""
+"""Message types that are dropped if their term is stale, and that advance the server's term if theirs is later.
+
+Append requests and vote requests have their own rules.
+"""
 
 
 def _append_request(s: State, source: str, request: AppendRequest) -> None:
@@ -84,7 +89,7 @@ def _append_request(s: State, source: str, request: AppendRequest) -> None:
         elections.new_term(s, request.term)
         replication.append_request(s, source, request)
     else:
-        # The one stale request that is answered: the higher term in the answer deposes the old leader.
+        # This is the only stale request that gets a reply. The reply's higher term makes the old leader step down.
         replication.answer(s, source, request, ok=False)
 
 
@@ -107,16 +112,16 @@ HANDLERS: dict[type, Callable[[State, str, Any], None]] = {
 
 
 class Server:
-    """The state machine of one server. ``state`` is for reading (status, tests)."""
+    """The state machine of one server. ``state`` is exposed for status queries and tests."""
 
     __slots__ = ("state",)
 
     def __init__(self, disk: Disk, profile: Profile) -> None:
-        """Raises :class:`fake_raft.startup.StartRefused` for a file that can't be opened."""
+        """Load ``disk``. Raise :class:`fake_raft.startup.StartRefused` if the file cannot be opened."""
         self.state = open_file(disk, profile)
 
     def begin(self, now: int) -> list[Effect]:
-        """The first effects: a cluster of one elects itself at once, everybody else waits out an election timeout."""
+        """Start the server and return its first effects. Only a sole member campaigns before its election timeout."""
         s = self.state
         s.now = now
         s.join_at = now + membership.JOIN_RETRY
@@ -127,11 +132,11 @@ class Server:
         return self.finish()
 
     def number_connection(self) -> int:
-        """A number for a connection that a peer opened."""
+        """Allocate a number for an incoming connection."""
         return links.new_number(self.state)
 
     def handle(self, now: int, event: Event) -> list[Effect]:
-        """React to ``event`` at ``now`` (ms)."""
+        """Handle ``event`` at ``now`` (ms) and return the effects."""
         s = self.state
         s.now = now
         if s.left or s.died:
@@ -143,7 +148,7 @@ class Server:
         return self.finish()
 
     def receive(self, now: int, number: int, envelope: Envelope, message: Message) -> list[Effect]:
-        """A message has come on connection ``number``."""
+        """Handle a message received on connection ``number`` and return the effects."""
         s = self.state
         s.now = now
         connection = s.connections.get(number)
@@ -160,7 +165,7 @@ class Server:
             if kind not in TERM_CHECKED or message.term == s.term or self._new_term(message.term):  # type: ignore[union-attr]
                 HANDLERS[kind](s, source, message)
             if new:
-                s.repeats = repeats  # only the first message on this connection is news
+                s.repeats = repeats  # The first message on a connection never counts as a repeat.
         if s.tend or s.left or s.applied != s.commit or s.commit >= s.log.end:
             return self.finish()
         out = s.out
@@ -169,7 +174,7 @@ class Server:
         return out
 
     def durable(self, now: int, ticket: int) -> list[Effect]:
-        """Everything saved before this ticket is on disk: release what waited for it, in order."""
+        """Handle a completed sync by releasing the waiters up to ``ticket``, and return the effects."""
         s = self.state
         s.now = now
         if s.left or s.died:
@@ -178,7 +183,7 @@ class Server:
         return self.finish()
 
     def release_until(self, ticket: int) -> None:
-        """What waited for ``ticket`` and for tickets before it goes on."""
+        """Release the waiters for ``ticket`` and all earlier tickets, in order."""
         s = self.state
         waiters = s.waiters
         while waiters and waiters[0][0] <= ticket:
@@ -193,14 +198,17 @@ class Server:
                 s.synced_term, s.synced_vote = waiter.term, waiter.vote
 
     def _new_term(self, term: int) -> bool:
-        """Take over a later term; returns whether a message of this term is to be handled."""
+        """Adopt ``term`` if it is later, and return whether a message from that term should be handled."""
         s = self.state
         if term > s.term:
             elections.new_term(s, term)
         return term >= s.term
 
     def finish(self) -> list[Effect]:
-        """The end of the main loop: tend connections, apply what is committed, leave if it is time."""
+        """Finish a main loop iteration and return its effects.
+
+        This updates the connections, applies committed entries, and shuts down if the server has left.
+        """
         s = self.state
         if s.tend:
             links.tend(s)
@@ -263,7 +271,7 @@ class Server:
             s.want(due)
 
     def _release(self, waiter: MessageWait) -> None:
-        """Send a message that had to wait, unless its term is over."""
+        """Send a deferred message, unless its term is stale or the peer is not connected."""
         s = self.state
         term = getattr(waiter.message, "term", 0)
         connection = s.route(waiter.sid)
@@ -271,32 +279,32 @@ class Server:
             envelope = connection.envelope or s.address_to(connection)
             s.out.append((connection.id, envelope, waiter.message, False))
 
-    # -- what people ask for ------------------------------------------------------------------------------------------
+    # -- operator and client commands ---------------------------------------------------------------------------------
 
     def kick(self, now: int, text: str, choose: int, jitter: int) -> Reply:
-        """``cluster/kick``: exit code and text; effects are in :meth:`finish`."""
+        """Run ``cluster/kick`` and return its exit code and output. Call :meth:`finish` to get the effects."""
         self.state.now = now
         return membership.kick(self.state, text, choose, jitter)
 
     def leave(self, now: int, choose: int, jitter: int) -> Reply:
-        """``cluster/leave``."""
+        """Run ``cluster/leave``."""
         self.state.now = now
         error = membership.leave(self.state, choose, jitter)
         return (2, error) if error else (0, "")
 
     def change_election_timer(self, now: int, value: int) -> Reply:
-        """``cluster/change-election-timer``."""
+        """Run ``cluster/change-election-timer``."""
         self.state.now = now
         return membership.change_timer(self.state, value)
 
     def compact(self, now: int) -> Reply:
-        """``ovsdb-server/compact``: a snapshot here and now; the role does not matter and does not change."""
+        """Run ``ovsdb-server/compact``, which writes a snapshot immediately in any role and keeps that role."""
         self.state.now = now
         error = replication.compact(self.state)
         return (2, error) if error else (0, "")
 
     def transfer_leadership(self, now: int, choose: int, *, step_down: bool = True) -> None:
-        """Hand over to another server (``cluster/failure-test transfer-leadership``; exit does not step down)."""
+        """Transfer leadership as ``cluster/failure-test transfer-leadership`` does. ``exit`` does not step down."""
         self.state.now = now
         if self.state.role is LEADER:
             elections.transfer(self.state, choose)
@@ -304,6 +312,6 @@ class Server:
                 elections.become_follower(self.state)
 
     def execute(self, now: int, data: str, eid: str) -> str:
-        """Take a client's command; returns its status, ``incomplete`` if news follow as Completed."""
+        """Submit a client command and return its status. After ``incomplete``, a Completed effect has the result."""
         self.state.now = now
         return commands.execute(self.state, data, eid)

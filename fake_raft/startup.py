@@ -1,4 +1,4 @@
-"""What a server makes of its file when it starts (ovsdb/raft.c)."""
+"""Load and validate a database file at server startup (ovsdb/raft.c)."""
 
 from __future__ import annotations
 
@@ -8,15 +8,15 @@ from fake_raft.state import DEFAULT_TIMER, State
 
 
 class StartRefused(Exception):
-    """ovsdb-server can't open its file; the text is what it prints or logs after its prefixes."""
+    """ovsdb-server cannot open its file. The message matches the server's output, without the log prefixes."""
 
 
 def open_file(disk: Disk, profile: Profile) -> State:
-    """The state of a server that has just read ``disk``.
+    """Return the state of a server that has just loaded ``disk``.
 
-    Of a joining file only the header is read: whatever the server voted before is forgotten, and overwritten by the
-    next record. Raises :class:`StartRefused` for a file that says "left", lacks its own server, or goes below its
-    commit index.
+    A joining server reads only the header. It forgets any earlier votes, and its next record overwrites them. Raise
+    :class:`StartRefused` if the server has left, is missing from the configuration, or has inconsistent records, such
+    as a truncation below the commit index.
     """
     header = disk.header
     s = State(profile, header)
@@ -42,7 +42,7 @@ def open_file(disk: Disk, profile: Profile) -> State:
 
 
 def check_file(disk: Disk, profile: Profile) -> str:
-    """Why a server would refuse the file; "" if it would not. The file stays as it is."""
+    """Return the reason why a server would refuse the file, or an empty string. The file is not modified."""
     try:
         open_file(disk.clone(), profile)
     except StartRefused as refused:
@@ -51,7 +51,7 @@ def check_file(disk: Disk, profile: Profile) -> str:
 
 
 def replay(s: State, number: int, record: Record) -> None:
-    """Take one record of the file."""
+    """Apply one record of the file to the state."""
     term = record.entry.term if isinstance(record, EntryRecord) else getattr(record, "term", 0)
     if term > s.term:
         s.term, s.vote = term, None
@@ -71,7 +71,7 @@ def replay(s: State, number: int, record: Record) -> None:
 
 
 def replay_vote(s: State, number: int, record: TermRecord) -> None:
-    """A term alone leaves the vote as it is; a vote is for good, and for the current term."""
+    """Apply the record's vote, if any. It must be for the current term and must not contradict an earlier vote."""
     if record.vote is None:
         return
     if record.term < s.term:
@@ -85,7 +85,7 @@ def replay_vote(s: State, number: int, record: TermRecord) -> None:
 
 
 def replay_entry(s: State, number: int, record: EntryRecord) -> None:
-    """An entry below the end truncates; one at the commit index itself passes, as in the server."""
+    """Append an entry, truncating the log if its index exists. Like OVS, allow this at the commit index itself."""
     if record.position < s.commit:
         raise StartRefused(
             f"record {number} attempts to truncate log from {s.log.end} to {record.position} "

@@ -1,6 +1,6 @@
-"""Everything one server knows (ovsdb/raft.c), and the effects it asks its host for.
+"""The state of one server (ovsdb/raft.c), and the effects that it asks its host to perform.
 
-Nothing here reads a clock, draws a number, or does input or output.
+This module uses no clock, randomness or I/O.
 """
 
 from __future__ import annotations
@@ -32,50 +32,53 @@ NEVER = 1 << 60
 
 
 class Sync(NamedTuple):
-    """Make everything saved so far durable, then say so with the ticket (event Durable). Requests may be merged."""
+    """An effect that syncs all saved records, then reports ``ticket`` as durable. Requests may be merged."""
 
     ticket: int
 
 
 class Rewrite(NamedTuple):
-    """Replace the file by a snapshot and the records that follow it, durably, before anything else happens."""
+    """An effect that durably replaces the file with a snapshot and its subsequent records before any later effect."""
 
     header: Header
     records: list[Record]
 
 
 Send: TypeAlias = tuple[int, Envelope, Message, bool]
-"""Send on a connection: its number, what to send, and whether that is routine: a heartbeat that repeats the last one,
-or the answer to it. A bare tuple, as nearly every event has one."""
+"""An effect that sends a message: connection number, envelope, message, and whether the message is routine.
+
+A routine message is a repeated heartbeat or its reply. This is a plain tuple for speed, because almost every event
+produces one.
+"""
 
 
 class Dial(NamedTuple):
-    """Keep a connection to ``address`` open, with retries, under this number, until :class:`HangUp`."""
+    """An effect that keeps connection number ``connection`` open to ``address``, retrying until :class:`HangUp`."""
 
     connection: int
     address: str
 
 
 class HangUp(NamedTuple):
-    """Close for good, after everything that was sent."""
+    """An effect that closes a connection permanently, after all messages sent so far."""
 
     connection: int
 
 
 class Redial(NamedTuple):
-    """Close now; one that this server dialled is retried as after any failure."""
+    """An effect that closes a connection immediately. An outgoing connection is retried as after any failure."""
 
     connection: int
 
 
 class Wake(NamedTuple):
-    """Send a Tick at ``at`` (ms); replaces what was asked before. Void if ``State.wake`` is another time by now."""
+    """An effect that schedules a Tick for ``at`` (ms), replacing the last one. It is void if ``State.wake`` differs."""
 
     at: int
 
 
 class DrawElection(NamedTuple):
-    """The shortest election timeout has passed: draw its random part and answer with ElectionArmed."""
+    """An effect that requests an ElectionArmed event with random jitter, once the minimum election timeout expires."""
 
     base: int
 
@@ -86,18 +89,18 @@ class Applied(NamedTuple):
 
 
 class Completed(NamedTuple):
-    """The result of a client's command: ``success``, or why it has to be tried again."""
+    """An effect that reports a client command's result: ``success``, or the reason why it must be retried."""
 
     eid: str
     status: str
 
 
 class Left(NamedTuple):
-    """The database is dropped: its status is ``unknown cluster`` from now on."""
+    """An effect that drops the database. The status is ``unknown cluster`` from then on."""
 
 
 class Died(NamedTuple):
-    """The process aborts with ``text``."""
+    """An effect that aborts the process with the message ``text``."""
 
     text: str
 
@@ -105,12 +108,14 @@ class Died(NamedTuple):
 Effect: TypeAlias = (
     Record | Sync | Rewrite | Send | Dial | HangUp | Redial | Wake | DrawElection | Applied | Completed | Left | Died
 )
-"""What a server asks of its host. A record by itself means: append it to the file; nothing waits for it until a
-:class:`Sync`."""
+"""An action that a server requests from its host.
+
+A bare record is appended to the file. Nothing waits for it to be durable until a :class:`Sync`.
+"""
 
 
 class TermWait(NamedTuple):
-    """Something that becomes true when its ticket is durable."""
+    """A term and vote that are durable once the sync with this ticket completes."""
 
     ticket: int
     term: int
@@ -123,7 +128,7 @@ class EntryWait(NamedTuple):
 
 
 class MessageWait(NamedTuple):
-    """A message that reveals what is not durable yet. It is sent when everything before it in the queue is."""
+    """A message that exposes state which is not durable yet. It is sent after all earlier waiters are released."""
 
     ticket: int
     sid: str
@@ -131,7 +136,7 @@ class MessageWait(NamedTuple):
 
 
 class Peer:
-    """What a server knows of another one (or, as leader, of itself)."""
+    """The state that a server tracks for a cluster member, including itself."""
 
     __slots__ = (
         "address",
@@ -162,8 +167,11 @@ class Peer:
 
 
 class Connection:
-    """One connection as the server sees it. ``sid`` is None until configured or learned; ``nickname`` is what status
-    prints; ``address`` is "" for an incoming one. ``seen`` and ``envelope`` save repeated checks and tuples."""
+    """A server's view of one connection.
+
+    ``sid`` is None until it is configured or learned. ``nickname`` appears in the status output. ``address`` is empty
+    for an incoming connection. ``seen`` and ``envelope`` are caches that avoid repeated checks and allocations.
+    """
 
     __slots__ = ("address", "envelope", "id", "nickname", "outgoing", "seen", "sid", "up")
 
@@ -179,8 +187,11 @@ class Connection:
 
 
 class Command:
-    """A client's command on its way. ``position`` is 0 while it waits for another server's log; ``sid`` is the server
-    that forwarded it, None for an own client's."""
+    """A client command in flight.
+
+    ``position`` is its log index, or 0 if it was forwarded to the leader. ``sid`` is the server that forwarded it here,
+    or None for a local client.
+    """
 
     __slots__ = ("eid", "position", "sid", "stamp")
 
@@ -192,7 +203,7 @@ class Command:
 
 
 class State:
-    """One server."""
+    """The complete state of one server."""
 
     __slots__ = (
         *("profile", "sid", "cid", "name", "address", "term", "vote", "log", "commit"),
@@ -211,18 +222,18 @@ class State:
         self.cid = header.cid
         self.name = header.name
         self.address = header.address
-        # durable
+        # Persistent state.
         self.term = 0
         self.vote: str | None = None
         self.log = Log()
         self.commit = 0
-        # durable up to here
+        # Sync progress.
         self.ticket = 0
         self.waiters: list[TermWait | EntryWait | MessageWait] = []
         self.synced_term = 0
         self.synced_vote: str | None = None
         self.log_synced = 0
-        # volatile
+        # Volatile state.
         self.role = FOLLOWER
         self.leader: str | None = None
         self.joining = header.joining
@@ -248,16 +259,16 @@ class State:
         self.disconnections = 0
         self.tend = True
         self._init_times()
-        # the heartbeats that were sent or answered last, as they are repeated all the time
+        # Cache the latest heartbeats and reply, because they repeat constantly.
         self.beat: AppendRequest | None = None
         self.beat_reply: AppendReply | None = None
         self.beats: dict[int, AppendRequest] = {}
         self.beats_key = (0, 0, 0)
-        self.repeats = 0  # counts the messages that only changed times
+        self.repeats = 0  # The number of messages that changed only timestamps.
         self.out: list[Effect] = []
 
     def _init_times(self) -> None:
-        """All in ms."""
+        """Initialize the timestamps and deadlines, all in milliseconds."""
         self.now = 0
         self.election_base = 0
         self.election_min = NEVER
@@ -276,7 +287,7 @@ class State:
         self.out.append(record)
 
     def sync(self) -> int:
-        """Ask for durability of everything saved so far; returns the ticket."""
+        """Request a sync of all saved records and return its ticket."""
         self.ticket = ticket = self.ticket + 1
         self.out.append(Sync(ticket))
         return ticket
@@ -287,13 +298,13 @@ class State:
         self.waiters.append(TermWait(self.sync(), term, vote))
 
     def write(self, entry: Entry) -> int:
-        """Append to the own log and file; returns the index."""
+        """Append an entry to the local log and file, and return its index."""
         index = self.log.append(entry)
         self.out.append(EntryRecord(index, entry))
         return index
 
     def is_synced(self, message: Message) -> bool:
-        """Whether everything that ``message`` reveals is durable."""
+        """Return whether all state that ``message`` exposes is durable."""
         kind = type(message)
         if kind is AppendReply:
             return message.term <= self.synced_term and message.log_end - 1 <= self.log_synced  # type: ignore[union-attr]
@@ -308,7 +319,7 @@ class State:
     # -- sending ------------------------------------------------------------------------------------------------
 
     def route(self, sid: str) -> Connection | None:
-        """The first established connection to ``sid``; None for the server itself."""
+        """Return the first established connection to ``sid``, or None if there is none or ``sid`` is this server."""
         try:
             return self.routes[sid]
         except KeyError:
@@ -321,7 +332,7 @@ class State:
             return found
 
     def send(self, sid: str, message: Message, routine: bool = False) -> bool:
-        """Send to a server; False if no connection leads there. Waits for durability where it must."""
+        """Send a message once the state that it exposes is durable. Return False if ``sid`` is not connected."""
         connection = self.route(sid)
         if connection is None:
             return False
@@ -333,12 +344,12 @@ class State:
         return True
 
     def address_to(self, connection: Connection) -> Envelope:
-        """The envelope of all messages to the server at the other end from now on."""
+        """Create, cache and return the envelope for messages on ``connection``."""
         envelope = connection.envelope = Envelope(self.cid, self.sid, connection.sid)
         return envelope
 
     def send_on(self, connection: Connection, message: Message) -> None:
-        """Send on one connection, to whichever server is at its other end."""
+        """Send a message on a specific connection, if it is up, regardless of which server is at the other end."""
         if connection.up:
             envelope = Envelope(self.cid, self.sid, connection.sid)
             self.out.append((connection.id, envelope, message, False))
@@ -346,14 +357,14 @@ class State:
     # -- time ---------------------------------------------------------------------------------------------------
 
     def reset_election(self) -> None:
-        """Start a new election timeout. Its random part is drawn when the fixed part has passed."""
+        """Restart the election timeout. Its random part is chosen after the fixed part has elapsed."""
         self.election_base = self.now
         self.election_min = self.now + self.timer
         self.election_at = None
         self.want(self.election_min)
 
     def want(self, at: int) -> None:
-        """Ask to be woken at ``at`` (ms) or earlier."""
+        """Request a wake-up no later than ``at`` (ms)."""
         if at < self.wake:
             self.wake = at
             self.out.append(Wake(at))
@@ -364,7 +375,7 @@ class State:
             self.want(self.ping_at)
 
     def deadline(self) -> int:
-        """When something is to be done next (ms)."""
+        """Return the time of the next scheduled action (ms)."""
         if self.left or self.died:
             return NEVER
         if self.joining:
@@ -379,13 +390,13 @@ class State:
     # -- configuration ------------------------------------------------------------------------------------------
 
     def use(self, servers: Servers) -> None:
-        """Put a configuration in force, and keep what is known of the servers that stay."""
+        """Apply a configuration, preserving the tracked state of the servers that remain."""
         known = self.peers
         end = self.log.end
         self.set_peers({sid: known.get(sid) or Peer(sid, address, end) for sid, address in servers.items()})
 
     def set_peers(self, peers: dict[str, Peer]) -> None:
-        """Put these servers in force."""
+        """Make ``peers`` the current configuration."""
         self.servers = {sid: peer.address for sid, peer in peers.items()}
         self.peers = {sid: peers[sid] for sid in bucket_order(peers)}
         self.others = tuple(peer for sid, peer in self.peers.items() if sid != self.sid)
@@ -403,14 +414,16 @@ class State:
 
     @property
     def lacks_database(self) -> bool:
-        """Whether the server has no data yet, not even the schema. So is a server that came back with the file of its
-        join and was told that it is a member already (measured on 3.1.0 and 4.0: clients are refused, compacting
-        crashes)."""
+        """Whether the server has no data yet, not even a schema.
+
+        This includes a server that restarted with its joining file and received the reply that it is already a member.
+        Such a server refuses clients and crashes on compaction (measured on OVS 3.1.0 and 4.0).
+        """
         return self.log.end == 1
 
     @property
     def served(self) -> tuple[str, ...]:
-        """The commands that were applied; the same tuple until there are more."""
+        """The applied commands. The same tuple is returned until they change."""
         rows, copy = self._served
         if rows is not self.rows or len(copy) != len(rows):
             rows, copy = self._served = (self.rows, tuple(self.rows))
@@ -418,11 +431,11 @@ class State:
 
     @property
     def probe_ms(self) -> int:
-        """The inactivity probe of this server's connections (ovsdb/raft.c)."""
+        """The inactivity probe interval of this server's connections (ovsdb/raft.c)."""
         return JOINER_PROBE_MS if self.joining and self.profile.join_by_commit else self.timer + 1000
 
     def nickname(self, sid: str) -> str:
-        """Four digits; for ``unix:`` sockets the name of the socket file (ovsdb/raft.c)."""
+        """Return a server's short name, as defined by :func:`nickname_of` (ovsdb/raft.c)."""
         if sid == self.sid:
             return nickname_of(self.address, sid)
         peer = self.peers.get(sid) or self.adding.get(sid)
@@ -430,7 +443,7 @@ class State:
 
 
 def nickname_of(address: str, sid: str | None) -> str:
-    """What logs and status call a server."""
+    """Return the name used in logs and status: the first four digits of the ID, or the Unix socket's base name."""
     if address.startswith("unix:"):
         return address.removeprefix("unix:").rpartition("/")[2].partition(".")[0]
     return "0000" if sid is None else sid[:4]

@@ -1,4 +1,4 @@
-"""What ``cluster/status`` prints, as a value (ovsdb/raft.c)."""
+"""The output of ``cluster/status`` as structured data (ovsdb/raft.c)."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ PHASES = {
 
 @dataclass(frozen=True, slots=True)
 class CommandReply:
-    """What ovs-appctl prints (without its own "server returned an error") and exits with."""
+    """The exit code and output of ovs-appctl, without its own "server returned an error" line."""
 
     code: int
     text: str
@@ -59,8 +59,10 @@ class ServerLine(NamedTuple):
 
 
 class ServerStatus(NamedTuple):
-    """One server's status. Times in ms; ``leader`` and ``vote`` are ``self``, ``unknown`` or a nickname. Other programs
-    take the fields by their order."""
+    """The status of one server. Other programs access the fields by position, so their order must not change.
+
+    Times are in milliseconds. ``leader`` and ``vote`` are ``self``, ``unknown`` or a nickname.
+    """
 
     nickname: str
     name: str
@@ -90,7 +92,7 @@ class ServerStatus(NamedTuple):
 
 
 class Ages(NamedTuple):
-    """What of a status changes with time alone (ms)."""
+    """The status fields that change merely because time passes (ms)."""
 
     election_started: int | None
     election_won: int | None
@@ -98,7 +100,7 @@ class Ages(NamedTuple):
 
 
 def ages_of(s: State, now: int) -> Ages:
-    """The ages of :func:`status_of`, servers in its order."""
+    """Return the ages that :func:`status_of` reports, with the servers in the same order."""
     return Ages(
         None if s.election_started is None else now - s.election_started,
         None if s.election_won is None else now - s.election_won,
@@ -107,7 +109,7 @@ def ages_of(s: State, now: int) -> Ages:
 
 
 def status_line(s: State) -> str:
-    """The ``Status:`` line, by precedence."""
+    """Return the ``Status:`` line. The first matching condition takes precedence."""
     if s.joining:
         return "joining cluster"
     if s.leaving:
@@ -122,9 +124,9 @@ def status_line(s: State) -> str:
 
 
 def status_of(s: State, now: int) -> ServerStatus:
-    """The status of ``s`` at ``now`` (ms)."""
+    """Return the status of ``s`` at ``now`` (ms)."""
     leads, started, end = s.role == LEADER, s.election_started, s.log.end
-    return ServerStatus(  # by position, as keywords take twice as long
+    return ServerStatus(  # Keyword arguments would take twice as long.
         s.nickname(s.sid),
         s.name,
         s.cid,
