@@ -10,5 +10,5 @@ Start with ``cluster.py`` and ``kubelet.py``. ``README.md`` has measured timings
 from contextlib import suppress
 from importlib import import_module
 
-with suppress(ModuleNotFoundError):  # ovnswap finds modules under the names that they had in earlier versions, too
+with suppress(ModuleNotFoundError):  # Importing ovnswap makes modules available under their former names.
     import_module("harness")

@@ -1,6 +1,7 @@
-"""What controllers have of the API server: objects as values that they read, and notifications of changes.
+"""The controllers' interface to the API server: readable objects and change notifications.
 
-Controllers are notified at once and act later: a watcher only sets timers, it never changes an object within the call.
+Notifications are synchronous, but controllers act later. A watcher only sets timers and never modifies an object during
+the notification.
 """
 
 from __future__ import annotations
@@ -40,7 +41,7 @@ from fake_kube.timers import Timers, draw
 
 @dataclass(frozen=True, slots=True)
 class Event:
-    """One line of the trace. ``at`` is seconds on the cluster's clock."""
+    """One line of the event log. ``at`` is in seconds on the cluster's clock."""
 
     at: float
     kind: str
@@ -60,7 +61,7 @@ class Change(Enum):
 
 
 class Watcher:
-    """Is told of every change of a pod or node, and of what a workload should be."""
+    """The base class for components that are notified of changes to pods, nodes and workload specs."""
 
     def pod_changed(self, pod: Pod, change: Change) -> None:
         pass
@@ -76,9 +77,10 @@ W = TypeVar("W", bound=Workload)
 
 
 class Api:
-    """All objects in order of creation, the clock and the choices that everybody shares.
+    """The state shared by all controllers: the objects in creation order, the clock and the source of choices.
 
-    What is in the ``store`` is read anew with each change of it, and controllers write it there."""
+    Controllers write objects to ``store``. The typed objects here are refreshed whenever the store changes.
+    """
 
     def __init__(self, clock: Clock, choices: Choices, kubernetes: KubernetesProfile) -> None:
         self.clock = clock
@@ -108,7 +110,7 @@ class Api:
         return draw(self.choices, name)
 
     def pick(self, name: str, n: int) -> int:
-        """A choice among ``n``; no choice is made if there is only one."""
+        """Choose a number in ``range(n)``. A single option does not consume a choice."""
         return self.choices.choose(f"kube: {name}", n) if n > 1 else 0
 
     def event(self, kind: str, text: str) -> None:
@@ -121,12 +123,12 @@ class Api:
     # -- reading ------------------------------------------------------------------------------------------------
 
     def name_of(self, item: Object) -> str:
-        """Under which a pod, workload or ReplicaSet is known here."""
+        """Return the key of a pod, workload or ReplicaSet: its name, prefixed with any other namespace."""
         meta = item["metadata"]
         return str(meta["name"]) if meta["namespace"] == self.namespace else f"{meta['namespace']}/{meta['name']}"
 
     def place(self, name: str) -> tuple[str, str]:
-        """The reverse: the namespace, and the name there."""
+        """Split a key from :meth:`name_of` into its namespace and name."""
         namespace, _, name = name.rpartition("/")
         return namespace or self.namespace, name
 
@@ -134,11 +136,11 @@ class Api:
         return [pod for pod in self.pods.values() if pod.node == node]
 
     def owned(self, owner: str) -> Collection[Pod]:
-        """Pods made by the ReplicaSet or DaemonSet ``owner``."""
+        """Return the pods owned by the ReplicaSet or DaemonSet ``owner``."""
         return self._owned.get(owner, {}).values()
 
     def next_available(self, pods: Iterable[Pod], min_ready_seconds: float) -> float | None:
-        """Seconds until the next of these pods will have been Ready for long enough; None if none waits for that."""
+        """Return the seconds until the next of these Ready pods becomes available, or None if none is waiting."""
         since = [pod.ready_since for pod in pods if pod.active and pod.ready and pod.ready_since is not None]
         waits = [ready + min_ready_seconds - self.now() for ready in since]
         return min((wait for wait in waits if wait > 0), default=None)
@@ -146,7 +148,7 @@ class Api:
     # -- pods ---------------------------------------------------------------------------------------------------
 
     def create_pod(self, owner: ReplicaSet | DaemonSet, target: str | None = None) -> None:
-        """``target``: the node, for a DaemonSet."""
+        """Create a pod from the owner's template. For a DaemonSet, ``target`` is the node to run it on."""
         (namespace, prefix), now, template = self.place(owner.name), self.now(), owner.template
         name = f"{prefix}-{stable_name(f'{owner.name}/{self.serial()}', 5)}"
         label = HASH_LABEL if target is None else REVISION_LABEL
@@ -165,7 +167,7 @@ class Api:
         self.store.put({"apiVersion": "v1", "kind": "Pod", "metadata": meta, "spec": spec, "status": NEW_POD})
 
     def checked_pod(self, old: Object | None, new: Object) -> Object:
-        """A Pod as a client has written it."""
+        """Validate a Pod written by a client, and return the object to store."""
         if old is None:
             return {**new, "status": NEW_POD}
         if _fixed(new["spec"]) != _fixed(old["spec"]):
@@ -176,7 +178,7 @@ class Api:
         return new
 
     def _is_disowned(self, pod: Pod, item: Object) -> bool:
-        """Whether the workload of the pod does not choose its labels any more."""
+        """Return whether the selector of the pod's workload no longer matches the labels of ``item``."""
         workload = self.deployments.get(pod.controller) or self.daemonsets.get(pod.controller)
         return workload is not None and not selectors.chooses(workload.item["spec"]["selector"], item)
 
@@ -220,7 +222,7 @@ class Api:
         return Pod(item, name, templates.read(item), "")
 
     def report(self, pod: Pod) -> None:
-        """Write the status that its kubelet or the control plane has given the pod, if the object is still there."""
+        """Write the pod's current status to the store, if the pod still exists."""
         if self.pods.get(pod.name) is pod:
             self.store.put({**pod.item, "status": pod_status(pod)})
 
@@ -230,7 +232,7 @@ class Api:
         self.store.put({**pod.item, "spec": spec, "status": pod_status(pod)})
 
     def set_ready(self, pod: Pod, ready: bool, since: float | None = None) -> None:
-        """``since`` restores an older transition time."""
+        """Set the pod's Ready condition. Pass ``since`` to restore an earlier transition time."""
         if pod.ready == ready:
             return
         pod.ready = ready
@@ -240,7 +242,7 @@ class Api:
         self.tell(pod, Change.UPDATED)
 
     def delete_pod(self, pod: Pod) -> None:
-        """Mark the pod for deletion. One that has no node goes at once, any other when its kubelet has stopped it."""
+        """Mark the pod for deletion. It is removed when its kubelet has stopped it, or immediately if unbound."""
         if not pod.terminating:
             self.store.delete("Pod", pod.item["metadata"]["namespace"], pod.item["metadata"]["name"])
 
@@ -251,7 +253,7 @@ class Api:
     def fail_pod(self, pod: Pod, reason: str) -> None:
         pod.phase = Phase.FAILED
         pod.pod_reason = reason
-        if pod.reason == "CrashLoopBackOff":  # nothing waits to be started any more
+        if pod.reason == "CrashLoopBackOff":  # No restart is pending any more.
             pod.reason = reason
         self.report(pod)
         self.event("Failed", f"{pod.name}: {reason or 'deleted'}")
@@ -282,7 +284,8 @@ class Api:
     def _node_stored(self, stored: Stored) -> None:
         item, before = stored.item, stored.before
         name: str = item["metadata"]["name"]
-        if name not in self.nodes and not item["status"].get("addresses"):  # a client's: no machine is behind it
+        # A client created it, and it has no machine.
+        if name not in self.nodes and not item["status"].get("addresses"):
             return
         if before is None:
             node = self.nodes[name] = Node(item)
@@ -314,7 +317,10 @@ class Api:
     # -- workloads ----------------------------------------------------------------------------------------------
 
     def checked(self, new: Object, others: Iterable[str]) -> Object:
-        """The metadata of a workload. A new one has no name of ``others``: a pod's controller is a name alone."""
+        """Return a workload's metadata, setting the generation if the workload is new.
+
+        Reject a new workload whose name is in ``others``, because a pod identifies its controller by name only.
+        """
         meta: Object = new["metadata"]
         if "generation" in meta:
             return meta
@@ -344,7 +350,7 @@ class Api:
 
 
 def _fixed(spec: Object) -> Object:
-    """What can't be changed in the spec of a pod."""
+    """Return the immutable part of a pod's spec."""
     free = ("activeDeadlineSeconds", "terminationGracePeriodSeconds", "tolerations")
     kept = {key: part for key, part in spec.items() if key not in free}
     return kept | {key: [{**one, "image": ""} for one in spec.get(key, ())] for key in ("containers", "initContainers")}

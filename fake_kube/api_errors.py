@@ -1,4 +1,4 @@
-"""What an API server says when it does not do something (Kubernetes' meta/v1 Status)."""
+"""Error responses of the API server (Kubernetes' meta/v1 Status)."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ _CAUSES = {
 
 
 class Refusal(KubeError):
-    """A request that is not carried out; ``status`` is the whole answer, and the text what kubectl prints."""
+    """A rejected request. ``status`` is the full response, and the exception message is what kubectl prints."""
 
     def __init__(self, code: int, reason: str, message: str, **details: Any) -> None:
         super().__init__(_printed(reason, message, details))
@@ -31,7 +31,7 @@ class Refusal(KubeError):
 
 
 def about(resource: Resource, name: str) -> Object:
-    """How the details of a Status name an object."""
+    """Return the fields that identify an object in the details of a Status."""
     return {key: word for key, word in (("name", name), ("group", resource.group), ("kind", resource.name)) if word}
 
 
@@ -51,7 +51,7 @@ def conflict(resource: Resource, name: str, why: str = "") -> Refusal:
 
 
 def invalid(resource: Resource, name: str, *whys: str) -> Refusal:
-    """Each of ``whys`` is ``FIELD: what is wrong with it``."""
+    """Return a 422 Invalid error. Each item of ``whys`` has the form ``FIELD: problem``."""
     causes = [
         {"reason": _CAUSES.get(rest.partition(":")[0], "FieldValueInvalid"), "message": rest, "field": field}
         for field, _, rest in (why.partition(": ") for why in whys)
@@ -62,7 +62,7 @@ def invalid(resource: Resource, name: str, *whys: str) -> Refusal:
 
 
 def misfit(resource: Resource, name: str, why: object) -> Refusal:
-    """A patch that does not fit the object."""
+    """Return the error for a patch that cannot be applied to the object."""
     return Refusal(422, "Invalid", f"the patch does not fit {resource.name}/{name}: {why}")
 
 
@@ -76,12 +76,12 @@ def bad(why: str) -> Refusal:
 
 
 def not_allowed(what: str) -> Refusal:
-    """405: what a lab can't do, though clusters can."""
+    """Return a 405 error for an operation that real clusters support but the lab does not."""
     return Refusal(405, "MethodNotAllowed", f"{what}: this lab does not have that")
 
 
 def _printed(reason: str, message: str, details: Mapping[str, Any]) -> str:
-    """As kubectl tells of it (kubectl, pkg/cmd/util)."""
+    """Format an error as kubectl prints it (kubectl, pkg/cmd/util)."""
     if reason != "Invalid":
         return f"Error from server ({reason}): {message}"
     if not details.get("causes"):

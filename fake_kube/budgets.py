@@ -1,5 +1,7 @@
-"""PodDisruptionBudgets: how many pods may go, and which eviction is refused (Kubernetes' pkg/controller/disruption and
-pkg/registry/core/pod/storage/eviction.go)."""
+"""Compute the status of PodDisruptionBudgets and enforce them on eviction.
+
+Sources: pkg/controller/disruption and pkg/registry/core/pod/storage/eviction.go in Kubernetes.
+"""
 
 from __future__ import annotations
 
@@ -15,7 +17,7 @@ def _covers(budget: Object, pod: Pod) -> bool:
 
 
 def status(api: Api, budget: Object) -> dict[str, int]:
-    """Its numbers. A percentage and ``maxUnavailable`` go by the replicas of the pods' Deployments."""
+    """Return the budget's status. Percentages and ``maxUnavailable`` refer to the Deployments' replica counts."""
     pods = [pod for pod in api.pods.values() if _covers(budget, pod)]
     least, most = budget["spec"].get("minAvailable"), budget["spec"].get("maxUnavailable")
     expected = len(pods)
@@ -37,7 +39,7 @@ def status(api: Api, budget: Object) -> dict[str, int]:
 
 
 def check_eviction(api: Api, pod: Pod) -> None:
-    """Raises :class:`Refusal` if the pod has to stay."""
+    """Raise :class:`Refusal` if a PodDisruptionBudget blocks the pod's eviction."""
     found = [one for one in api.store.list("PodDisruptionBudget") if _covers(one, pod)]
     if not found or pod.terminating or pod.phase is not Phase.RUNNING:
         return

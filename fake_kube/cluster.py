@@ -1,7 +1,7 @@
-"""A Kubernetes cluster as kubectl sees it: one method for each command, objects to read, machines that can fail.
+"""A simulated Kubernetes cluster, with objects to read and methods for commands and machine failures.
 
-Commands return when the API server has accepted them. What follows happens by timers on the clock, so that the same
-code runs in virtual and in real time. A refused request raises :class:`KubeError` with kubectl's text.
+Commands return once the API server has accepted them. Their consequences run on the clock's timers, so the same code
+works in virtual and real time. A rejected request raises :class:`KubeError` with kubectl's message.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ from fake_kube.scheduler import Scheduler
 
 
 class Cluster(Api):
-    """The dictionaries of objects are in order of creation; treat what they hold as read-only."""
+    """The API server with its controllers. The object dictionaries are in creation order. Do not modify them."""
 
     def __init__(self, clock: Clock, runtime: Runtime, choices: Choices, kubernetes: KubernetesProfile) -> None:
         super().__init__(clock, choices, kubernetes)
@@ -42,7 +42,7 @@ class Cluster(Api):
             self.use_namespace(name)
 
     def use_namespace(self, name: str) -> None:
-        """Put workloads and their pods there from now on."""
+        """Use this namespace for workloads and their pods from now on, creating it if necessary."""
         self.namespace = name
         if self.store.find("Namespace", "", name) is None:
             now = stamp(self.now())
@@ -52,28 +52,28 @@ class Cluster(Api):
             self.store.put({"apiVersion": "v1", "kind": "Namespace", "metadata": meta, **rest})
 
     def pods_of(self, app: str) -> list[Pod]:
-        """Pods of Kube-OVN's namespace labelled ``app=<app>``, terminating and Failed ones too."""
+        """Return the pods labelled ``app=<app>`` in Kube-OVN's namespace, including terminating and Failed pods."""
         return [pod for pod in self.pods.values() if pod.labels.get(APP_LABEL) == app and "/" not in pod.name]
 
     def workload(self, kind: str, name: str) -> Workload:
-        """``kind`` is ``Deployment`` or ``DaemonSet``."""
+        """Return the named workload. ``kind`` is ``Deployment`` or ``DaemonSet``."""
         self.store.get(kind, self.namespace, name)
         return (self.deployments if kind == "Deployment" else self.daemonsets)[name]
 
     # -- nodes --------------------------------------------------------------------------------------------------
 
     def add_node(self, name: str, address: str, labels: Mapping[str, str] | None = None) -> Node:
-        """A machine that runs and is Ready. Raises KubeError if the name is taken."""
+        """Add a running, Ready node. Raise KubeError if the name is already in use."""
         if name in self.nodes:
             raise answers.exists(resources.NODES, name)
         self._nodes.add(name, address, labels or {})
         return self.nodes[name]
 
     def node_down(self, node: str, *, frozen: bool = False) -> bool:
-        """The node loses power, and all its processes with it. ``frozen``: they only stop running, which the caller
-        sees to.
+        """Power off a node, killing its processes, and return whether it was up.
 
-        The control plane notices after 30 to 40 s. Returns whether the machine was up.
+        With ``frozen``, the processes are only suspended, and the caller must suspend them. The control plane detects
+        the failure after 30 to 40 seconds.
         """
         machine = self._machine(node)
         if not machine.alive:
@@ -82,7 +82,7 @@ class Cluster(Api):
         return True
 
     def node_up(self, node: str) -> bool:
-        """The machine boots, or goes on if it was frozen. Returns whether it was down."""
+        """Boot a node, or resume it if it was frozen. Return whether it was down."""
         machine = self._machine(node)
         if machine.alive:
             return False
@@ -90,7 +90,7 @@ class Cluster(Api):
         return True
 
     def readdress(self, node: str, address: str) -> None:
-        """The machine has another address, and so have its pods, which are on its network."""
+        """Change the address of a node and of its pods, which use the host network."""
         self._nodes.readdress(self._machine(node), address)
         for pod in self.pods.values():
             if pod.node == node:
@@ -98,7 +98,10 @@ class Cluster(Api):
                 self.report(pod)
 
     def restart_kubelet(self, node: str) -> None:
-        """``systemctl restart kubelet``: Ready anew for every pod, Failed for each pod whose node does not match."""
+        """Simulate ``systemctl restart kubelet``.
+
+        Pods that no longer match the node's labels fail. Before Kubernetes 1.35, the others must become Ready again.
+        """
         machine = self._machine(node)
         if machine.alive:
             self._nodes.restart_kubelet(machine)
@@ -110,13 +113,13 @@ class Cluster(Api):
         return machine
 
     def evict(self, namespace: str, name: str, **how: Any) -> Object:
-        """Delete a pod, unless a PodDisruptionBudget wants it to stay. ``how`` is as for the store."""
+        """Delete a pod unless a PodDisruptionBudget blocks it. ``how`` is passed to the store's ``delete``."""
         budgets.check_eviction(self, self.pods[self.name_of(self.store.get("Pod", namespace, name))])
         return self.store.delete("Pod", namespace, name, **how)
 
-    # -- end ----------------------------------------------------------------------------------------------------
+    # -- shutdown -----------------------------------------------------------------------------------------------
 
     def close(self) -> None:
-        """Stop all timers. Containers that still run are left to the runtime. Safe to call twice."""
+        """Stop all timers. The runtime must stop any running containers. Calling this twice is safe."""
         self.timers.close()
         self._nodes.close()

@@ -1,4 +1,4 @@
-"""The DaemonSet controller: one pod on every matching node, RollingUpdate (with surge where there is one), OnDelete."""
+"""The DaemonSet controller. It runs one pod on each matching node and supports RollingUpdate, surge and OnDelete."""
 
 from __future__ import annotations
 
@@ -12,12 +12,14 @@ from fake_kube.timers import WorkQueue
 
 WAKE_LAG = 0.04
 TEMPLATES = "deprecated.daemonset.template.generation"
-"""Each DaemonSet has this annotation, and Kube-OVN's chart relies on there being one (templates/_helpers.tpl)."""
+"""An annotation on every DaemonSet. Kube-OVN's chart relies on there being one (templates/_helpers.tpl)."""
 
 
 class DaemonSetController(Watcher):
-    """A replacement is made only when the old object is gone, from 1.27 on when it is Failed; a Deployment makes it
-    before."""
+    """The controller for all DaemonSets.
+
+    Unlike a Deployment, it replaces a deleted pod only after the object is gone or, since Kubernetes 1.27, Failed.
+    """
 
     def __init__(self, api: Api) -> None:
         self._api = api
@@ -25,7 +27,7 @@ class DaemonSetController(Watcher):
         self._wakes: dict[str, Timer] = {}
 
     def checked(self, old: Object | None, new: Object) -> Object:
-        """A DaemonSet as a client has written it, with what the API server fills in. It can't surge before 1.22."""
+        """Validate a DaemonSet written by a client and apply defaults. ``maxSurge`` is dropped before 1.22."""
         spec, strategy = new["spec"], new["spec"].get("updateStrategy") or {}
         rolling = strategy.get("rollingUpdate") or {}
         if not self._api.kubernetes.daemonset_surge and "maxSurge" in rolling:
@@ -70,7 +72,7 @@ class DaemonSetController(Watcher):
             else:
                 self._replace(daemonset, nodes)
         daemonset.status = counts = self._status(daemonset, nodes)
-        # Into the object, if it is another one.
+        # Write the status only if it has changed.
         status = {
             "currentNumberScheduled": counts.current,
             "desiredNumberScheduled": counts.desired,
@@ -85,7 +87,7 @@ class DaemonSetController(Watcher):
             self._api.store.put({**daemonset.item, "status": status})
         self._wake_when_available(daemonset)
 
-    # -- which nodes have one -----------------------------------------------------------------------------------
+    # -- pod placement ------------------------------------------------------------------------------------------
 
     def _pods(self, daemonset: DaemonSet, node: str) -> list[Pod]:
         pods = [pod for pod in self._api.owned(daemonset.name) if pod.target == node]
@@ -94,7 +96,7 @@ class DaemonSetController(Watcher):
         return pods
 
     def _manage(self, daemonset: DaemonSet, nodes: list[Node]) -> bool:
-        """Create and remove; False if anything was done (the next round goes on)."""
+        """Create missing pods and delete failed or misplaced ones. Return True if there was nothing to do."""
         names = [node.name for node in nodes]
         settled = True
         for pod in list(self._api.owned(daemonset.name)):
@@ -110,7 +112,7 @@ class DaemonSetController(Watcher):
     # -- rolling ------------------------------------------------------------------------------------------------
 
     def _pair(self, daemonset: DaemonSet, node: str) -> tuple[Pod | None, Pod | None]:
-        """(old pod, new pod) of a node; pods that are being deleted are left out."""
+        """Return the old and the new pod on a node, ignoring terminating pods."""
         pods = [pod for pod in self._pods(daemonset, node) if not pod.terminating]
         old = next((pod for pod in pods if pod.template.digest != daemonset.template_hash), None)
         new = next((pod for pod in pods if pod.template.digest == daemonset.template_hash), None)
@@ -120,7 +122,7 @@ class DaemonSetController(Watcher):
         return pod.available(self._api.now(), daemonset.min_ready_seconds)
 
     def _replace(self, daemonset: DaemonSet, nodes: list[Node]) -> None:
-        """Delete old pods: unavailable ones at once, available ones while few enough nodes are without a pod."""
+        """Delete old pods: unavailable ones immediately, and available ones as ``maxUnavailable`` allows."""
         missing = 0
         candidates: list[Pod] = []
         for node in nodes:
@@ -138,7 +140,7 @@ class DaemonSetController(Watcher):
             self._api.delete_pod(pod)
 
     def _surge(self, daemonset: DaemonSet, nodes: list[Node]) -> None:
-        """Create new pods beside old ones; an old one is deleted when its successor is available."""
+        """Create new pods alongside the old ones, and delete each old pod once its replacement is available."""
         surging = 0
         candidates: list[Pod] = []
         for node in nodes:
@@ -158,7 +160,7 @@ class DaemonSetController(Watcher):
             self._api.create_pod(daemonset, pod.target or "")
 
     def _some(self, candidates: list[Pod], count: int) -> list[Pod]:
-        """Choose ``count`` of them. Kubernetes promises no order of nodes."""
+        """Choose up to ``count`` candidates nondeterministically, because Kubernetes guarantees no node order."""
         chosen: list[Pod] = []
         while candidates and len(chosen) < count:
             chosen.append(candidates.pop(self._api.pick("daemonset picks node", len(candidates))))

@@ -1,5 +1,7 @@
-"""The controllers of Deployments and ReplicaSets: rolling update, scaling, pause, and which pod is deleted (Kubernetes'
-pkg/controller/deployment and replicaset)."""
+"""The Deployment and ReplicaSet controllers: rolling updates, scaling, pausing and scale-down order.
+
+Sources: pkg/controller/deployment and pkg/controller/replicaset in Kubernetes.
+"""
 
 from __future__ import annotations
 
@@ -14,14 +16,14 @@ from fake_kube.timers import WorkQueue
 
 
 class ReplicaSetController(Watcher):
-    """Keeps working while its Deployment is paused."""
+    """The controller that maintains each ReplicaSet's pod count, even while its Deployment is paused."""
 
     def __init__(self, api: Api) -> None:
         self._api = api
         self._queue = WorkQueue(api.clock, api.timers, self._sync)
 
     def changed(self, name: str) -> None:
-        """The spec of the ReplicaSet ``name`` has changed."""
+        """Queue a sync for the ReplicaSet ``name``."""
         self._queue.add(name, self._api.draw("replicaset sees change"))
 
     def pod_changed(self, pod: Pod, change: Change) -> None:
@@ -42,7 +44,7 @@ class ReplicaSetController(Watcher):
             self._api.delete_pod(victim)
 
     def _victim(self, replicaset: ReplicaSet, pods: list[Pod]) -> Pod:
-        """The pod to delete first. Chance decides between equal ones; choice 0 takes the one that became Ready last."""
+        """Return the pod to delete first. Ties are nondeterministic, and choice 0 picks the last to become Ready."""
         if len(pods) == 1:
             return pods[0]
         related = [
@@ -55,7 +57,7 @@ class ReplicaSetController(Watcher):
         return tied[self._api.pick("replicaset breaks tie", len(tied))]
 
     def _rank(self, pod: Pod, neighbours: int) -> tuple[float, ...]:
-        """Smaller goes first."""
+        """Return the pod's sort key for scale-down. The pod with the smallest key is deleted first."""
         kubernetes = self._api.kubernetes
         cost = deletion_cost(pod) if kubernetes.pod_deletion_cost else 0
         head = (
@@ -74,7 +76,7 @@ class ReplicaSetController(Watcher):
 
 
 def deletion_cost(pod: Pod) -> int:
-    """The pod's deletion cost; 0 without the annotation or with one that is not a number."""
+    """Return the pod's deletion cost, or 0 if the annotation is missing or is not an integer."""
     try:
         return int(pod.annotations.get(DELETION_COST, "0"))
     except ValueError:
@@ -82,7 +84,10 @@ def deletion_cost(pod: Pod) -> int:
 
 
 def age_bucket(now: float, then: float | None) -> float:
-    """Whole powers of two of the age in nanoseconds, timestamps being whole seconds: the younger bucket goes first."""
+    """Return the base-2 logarithm of an age in nanoseconds, rounded down. Timestamps are truncated to seconds.
+
+    Pods in a younger bucket are deleted first.
+    """
     age = round((now - math.floor(then or 0.0)) * 1e9)
     return float(age.bit_length() - 1) if age > 0 else -1.0
 
@@ -99,7 +104,7 @@ class DeploymentController(Watcher):
         self._wakes: dict[str, Timer] = {}
 
     def checked(self, old: Object | None, new: Object) -> Object:
-        """A Deployment as a client has written it, with what the API server fills in."""
+        """Validate a Deployment written by a client and apply the API server's defaults."""
         usual = {"replicas": 1, "progressDeadlineSeconds": 600, "revisionHistoryLimit": 10}
         spec = templates.checked(old, usual | new["spec"], "strategy", {"maxSurge": "25%", "maxUnavailable": "25%"})
         return {"status": {}, **new, "metadata": self._api.checked(new, self._api.daemonsets), "spec": spec}
@@ -123,7 +128,7 @@ class DeploymentController(Watcher):
     def _poke(self, name: str) -> None:
         self._queue.add(name, self._api.draw("deployment sees pods"))
 
-    # -- one round ----------------------------------------------------------------------------------------------
+    # -- reconciliation -----------------------------------------------------------------------------------------
 
     def _sync(self, name: str) -> None:
         deployment = self._api.deployments.get(name)
@@ -136,7 +141,7 @@ class DeploymentController(Watcher):
         if deployment.paused or is_scaling:
             self._scale(deployment)
         elif deployment.strategy == "Recreate":
-            # New pods are made when the last old one is gone.
+            # Create new pods only after all old pods are gone or Failed.
             new = self.new_replicaset(deployment)
             old = [rs for rs in self._owned(deployment) if rs is not new]
             for rs in old:
@@ -169,7 +174,7 @@ class DeploymentController(Watcher):
         return size + max(0, min(room, deployment.replicas - size))
 
     def _shrink_old(self, deployment: Deployment, new: ReplicaSet) -> None:
-        """Shrink old ReplicaSets. Pods that are not available go first, as far as maxUnavailable allows."""
+        """Scale down old ReplicaSets as far as maxUnavailable allows, starting with unavailable pods."""
         old = [rs for rs in self._owned(deployment) if rs is not new and rs.replicas > 0]
         if not old:
             return
@@ -208,7 +213,7 @@ class DeploymentController(Watcher):
                 if rs is not new:
                     self._resize(deployment, rs, 0)
             return
-        # Bigger ReplicaSets first; of equals the newer grows and the older shrinks.
+        # Larger ReplicaSets come first. On a tie, scale up the newer one or scale down the older one.
         allowed = deployment.replicas + deployment.max_surge if deployment.replicas > 0 else 0
         change = allowed - sum(rs.replicas for rs in active)
         newer_first = -1 if change > 0 else 1
@@ -227,11 +232,11 @@ class DeploymentController(Watcher):
     # -- ReplicaSets --------------------------------------------------------------------------------------------
 
     def _owned(self, deployment: Deployment) -> list[ReplicaSet]:
-        """Oldest first."""
+        """Return the Deployment's ReplicaSets, oldest first."""
         return [rs for rs in self._api.replicasets.values() if rs.deployment == deployment.name]
 
     def new_replicaset(self, deployment: Deployment) -> ReplicaSet | None:
-        """Found by template, not by age: an earlier value of a variable finds its old ReplicaSet again."""
+        """Return the ReplicaSet that matches the current template. Reverting a change reuses an older one."""
         return next((rs for rs in self._owned(deployment) if rs.template_hash == deployment.template_hash), None)
 
     def _create(self, deployment: Deployment) -> ReplicaSet:
@@ -288,7 +293,7 @@ class DeploymentController(Watcher):
         self._write_status(deployment, new)
 
     def _write_status(self, deployment: Deployment, new: ReplicaSet | None) -> None:
-        """Into the object, if it is another one."""
+        """Write the status and revision to the Deployment object if they have changed."""
         item, counts = deployment.item, deployment.status
         numbers = {
             "replicas": counts.current,
@@ -325,11 +330,11 @@ class DeploymentController(Watcher):
         return [available, progressing | {"lastUpdateTime": stamp(deployment.progressed)}]
 
     def _left(self, deployment: Deployment) -> float:
-        """Seconds until the rollout will have made no progress for too long."""
+        """Return the seconds until the rollout exceeds its progress deadline."""
         return deployment.progressed + deployment.progress_deadline - self._api.now()
 
     def _wake_when_available(self, deployment: Deployment) -> None:
-        """Look again when a Ready pod becomes available, or too much time has passed."""
+        """Schedule a sync for when the next Ready pod becomes available, or else for the progress deadline."""
         pending = self._wakes.pop(deployment.name, None)
         if pending is not None:
             pending.cancel()
@@ -343,7 +348,7 @@ class DeploymentController(Watcher):
 
 
 def _proportion(deployment: Deployment, rs: ReplicaSet, change: int, given: int) -> int:
-    """What ``rs`` gets of ``change`` when ``given`` is spent already: its share by size, rounded."""
+    """Return the proportional share of ``change`` for ``rs``, rounded. ``given`` is the amount already assigned."""
     if rs.replicas == 0 or change == given:
         return 0
     if deployment.replicas == 0:

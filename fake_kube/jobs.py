@@ -1,4 +1,4 @@
-"""Jobs end well a while after they were made. They make no pods, and nothing is run: what waits for them goes on."""
+"""Simulate Jobs that succeed after a fixed time without running pods, so that clients waiting for them proceed."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from fake_kube.api import Api
 from fake_kube.objects import Object, stamp
 
 RUNS = 10.0
-"""Seconds from the making of a Job to its end."""
+"""The seconds from a Job's creation to its completion."""
 
 
 class Jobs:
@@ -14,7 +14,7 @@ class Jobs:
         self._api = api
 
     def checked(self, old: Object | None, new: Object) -> Object:
-        """A Job as a client has written it."""
+        """Accept a Job written by a client. If it is new, mark it active and schedule its completion."""
         if old is not None:
             return new
         meta, completions = new["metadata"], new["spec"].get("completions", 1)

@@ -1,6 +1,6 @@
-"""The objects that Kube-OVN ships, as far as a membership change touches them.
+"""The Kube-OVN objects that a membership change affects.
 
-``kube_ovn.json`` has its workloads as its chart makes them (kubeovn/kube-ovn, charts/kube-ovn/templates).
+``kube_ovn.json`` holds the workloads as rendered by the chart (kubeovn/kube-ovn, charts/kube-ovn/templates).
 """
 
 from __future__ import annotations
@@ -40,11 +40,13 @@ def install(
     chart_v2: bool = False,
     version_compatibility: str = "",
 ) -> None:
-    """Label ``nodes`` (names or addresses of existing ones) and create the workloads, as :func:`workloads` has them.
+    """Label existing ``nodes``, given by name or address, and create the workloads from :func:`workloads`.
 
-    ``node_ips`` is the value of NODE_IPS and OVN_DB_IPS (default: the nodes' addresses in the order given). Nodes keep
-    the databases in ``directory``. Without ``clients`` there is only ovn-central. ``chart_v2``: as that chart makes
-    them. Raises KubeError for an unknown node, ValueError for an unknown placement.
+    ``node_ips`` is the value of NODE_IPS and OVN_DB_IPS, and defaults to the nodes' addresses in the given order.
+    ``directory`` is the database directory on each node. If ``clients`` is false, only ovn-central is created.
+    ``chart_v2`` uses the labels and selectors of the v2 chart.
+
+    Raise KubeError for an unknown node, and ValueError for an unknown placement.
     """
     names = [next((name for name, known in cluster.nodes.items() if known.address == node), node) for node in nodes]
     for name in names:
@@ -63,8 +65,8 @@ def install(
     )
     for item in made if clients else made[:1]:
         if chart_v2:
-            # Choose pods as charts/kube-ovn-v2 does: they have the label app, too, but their workload does not name
-            # it.
+            # Use the selectors of charts/kube-ovn-v2. The pods keep their app label, but the workload does not select
+            # on it.
             app = item["spec"]["selector"]["matchLabels"]["app"]
             name = f"kube-ovn-{app}" if app.startswith("ovs") else app
             chosen = {"app.kubernetes.io/name": name, "app.kubernetes.io/part-of": "kube-ovn"}
@@ -85,12 +87,14 @@ def workloads(
     directory: str = DIRECTORY,
     version_compatibility: str = "",
 ) -> list[Object]:
-    """The workloads that use the databases, ovn-central first.
+    """Return the workloads that use the databases, starting with ovn-central.
 
-    ``placement`` is ``"selector"`` or ``"affinity"`` (default: what the release's chart uses); with affinity and an
-    empty label value the label only has to exist. ``extra_workloads`` adds what the documented procedure forgets:
-    ovn-ic-controller (from 1.11 on) and ovs-ovn-dpdk, or the one of the two that it names. ``version_compatibility``
-    is the value of OVN_VERSION_COMPATIBILITY in ovn-central; the variable is left out if it is empty.
+    ``placement`` is ``"selector"`` or ``"affinity"``, and defaults to what the release's chart uses. With affinity and
+    an empty label value, the label only has to exist.
+
+    ``extra_workloads`` adds the workloads that the documented procedure omits: ovn-ic-controller (since 1.11) and
+    ovs-ovn-dpdk. Pass True for both, or a collection of names. ``version_compatibility`` sets OVN_VERSION_COMPATIBILITY
+    in ovn-central. The variable is omitted if the value is empty.
     """
     if placement not in (None, "selector", "affinity"):
         raise ValueError(f"placement {placement!r} is neither 'selector' nor 'affinity'")
@@ -120,7 +124,7 @@ def workloads(
 
 
 def chart(ips: str = "", image: str = "", directory: str = DIRECTORY) -> dict[str, Object]:
-    """Each workload by its name, as the chart makes it with these values."""
+    """Render the chart with these values and return its workloads by name."""
     values = {"ips": ips, "image": image, "directory": directory}
     found: dict[str, Object] = json.loads(
         _CHART.substitute({name: json.dumps(text)[1:-1] for name, text in values.items()})
@@ -129,7 +133,7 @@ def chart(ips: str = "", image: str = "", directory: str = DIRECTORY) -> dict[st
 
 
 def beside(profile: KubeOvnProfile, label: tuple[str, str] = MASTER_LABEL) -> list[Object]:
-    """What every installation has besides: kube-ovn-cni, kube-ovn-pinger and kube-ovn-monitor. None has OVN_DB_IPS."""
+    """Return kube-ovn-cni, kube-ovn-pinger and kube-ovn-monitor. Every installation has them, without OVN_DB_IPS."""
     known = chart(image=f"docker.io/kubeovn/kube-ovn:{profile.release}")
     texts = [json.dumps(known[name]) for name in (CNI, CNI, IC_CONTROLLER)]
     texts[1] = texts[1].replace(CNI, PINGER).replace("cni-server", "pinger")

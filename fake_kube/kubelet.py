@@ -17,9 +17,9 @@ FORGET = 2 * MAXIMUM
 
 
 class Backoff:
-    """Counts the exits of one container: 0, 10, 20, 40, 80, 160, 300, 300 ... seconds.
+    """The restart backoff of one container: 0, 10, 20, 40, 80, 160 and then 300 seconds.
 
-    A life of more than ten minutes since the last restart starts from 0 again.
+    The backoff resets if the container runs for more than ten minutes after a restart.
     """
 
     __slots__ = ("_last", "_next")
@@ -29,7 +29,7 @@ class Backoff:
         self._last = 0.0
 
     def exited(self, now: float) -> float:
-        """Seconds that the restart after this exit has to wait, counted from now."""
+        """Record an exit and return the seconds to wait before the restart."""
         if self._next and now - self._last > FORGET:
             self._next = 0.0
         wait = self._next
@@ -45,9 +45,9 @@ class Backoff:
 class Probe:
     """One probe of one pod.
 
-    Its ticks go on with the same phase over restarts of the container, and so does the count of equal results: only
-    the opposite result or a reported liveness failure clears it. ``report`` is called with every success, and with
-    False after ``failures`` failed probes in a row.
+    The probe's schedule and its count of consecutive equal results both survive container restarts. Only the opposite
+    result or a reported liveness failure resets the count. ``report`` is called with True on every success, and with
+    False after ``failures`` consecutive failures.
     """
 
     kind: ProbeKind
@@ -65,14 +65,14 @@ class Probe:
     _busy: bool = False
 
     def start(self, first: float) -> None:
-        """Begin to tick after ``first`` seconds. A new kubelet knows nothing of the results before."""
+        """Start probing after ``first`` seconds. Earlier results are discarded, as in a restarted kubelet."""
         self._held = False
         self._last = None
         self._run = 0
         self.resume(first)
 
     def resume(self, first: float) -> None:
-        """Tick again after a freeze, with the counts as they were."""
+        """Resume probing after a freeze, keeping the result count."""
         self.stop()
         self._ticker = self.timers.later(first, self._tick)
 
@@ -107,13 +107,13 @@ class Probe:
                 self._forget()
                 self._result(ok)
 
-        if self.ask(self.kind, answered):  # no later probe could tell anything new
+        if self.ask(self.kind, answered):  # The container will stay healthy, so further probes are unnecessary.
             self.stop()
         elif asked == self._asked:
             timeout = self.timers.later(self.spec.timeout, lambda: answered(False))
 
     def _forget(self) -> None:
-        """Ignore the answers to all probes that were sent before."""
+        """Ignore the results of all probes that are still in flight."""
         self._asked += 1
         self._busy = False
 
@@ -134,10 +134,11 @@ LOST = 255
 
 
 class PodWorker:
-    """One pod on one node.
+    """The kubelet's worker for one pod.
 
-    ``alive`` is whether processes run; ``pod.state`` is what the API server was told last, so the two differ while a
-    node is down. ``ready``/``ready_since`` are the kubelet's own, which win when a frozen node comes back.
+    ``alive`` is whether the processes are running, and ``pod.state`` is the last state reported to the API server. They
+    can differ while the node is down. ``ready`` and ``ready_since`` are the kubelet's own values, which take precedence
+    when a frozen node resumes.
     """
 
     def __init__(self, api: Api, runtime: Runtime, pod: Pod) -> None:
@@ -160,10 +161,10 @@ class PodWorker:
             if spec is not None
         ]
 
-    # -- the container's lives ----------------------------------------------------------------------------------
+    # -- container lifecycle ------------------------------------------------------------------------------------
 
     def create(self) -> None:
-        """Start the container: the pod is new on this node, or a restarted kubelet has found it without processes."""
+        """Schedule the container's start, for a new pod or one that a restarted kubelet found without processes."""
         self._timers.later(self._api.draw("container starts"), self._start)
 
     def _start(self) -> None:
@@ -189,7 +190,7 @@ class PodWorker:
             self._set_ready(True)
 
     def _exited(self, life: int, code: int) -> None:
-        """The container ended by itself."""
+        """Handle a container that exited on its own, and schedule its restart if appropriate."""
         if life != self._life or not self.alive:
             return
         if not self._watched:
@@ -221,7 +222,7 @@ class PodWorker:
         self._set_ready(False)
 
     def _kill(self) -> None:
-        """TERM ends a bash that runs as PID 1 with 143."""
+        """Kill the container. Bash running as PID 1 exits with code 143 on SIGTERM."""
         if self.alive:
             self._life += 1
             self._runtime.kill(self.pod)
@@ -259,7 +260,7 @@ class PodWorker:
     # -- deletion -----------------------------------------------------------------------------------------------
 
     def terminate(self) -> None:
-        """The object is being deleted: the process ends soon, and the object is removed later."""
+        """Handle the pod's deletion: stop its process after a short delay, and remove the object later."""
         self._quiet()
         if self._api.kubernetes.ends_deleted_pods:
             self._timers.later(self._api.draw("process dies"), partial(self._fail, self.pod.pod_reason))
@@ -273,7 +274,7 @@ class PodWorker:
         self._api.remove_pod(self.pod)
 
     def refuse(self) -> None:
-        """A restarted kubelet refuses the pod, as its node's labels do not match any more."""
+        """Reject the pod at admission, because it no longer matches the node's labels."""
         self._quiet()
         self._api.event("NodeAffinity", f"{self.pod.name}: Predicate NodeAffinity failed")
         self._timers.later(self._api.draw("refused pod fails"), partial(self._fail, "NodeAffinity"))
@@ -291,12 +292,12 @@ class PodWorker:
     # -- the kubelet and its machine ----------------------------------------------------------------------------
 
     def freeze(self) -> None:
-        """The node is frozen: probes and restarts stop, processes stay as they are."""
+        """Suspend probes and restarts while the kubelet is not running. The processes are left untouched."""
         self._watched = False
         self._quiet()
 
     def power_off(self) -> None:
-        """The node has lost power: the processes are gone, and the API server is not told."""
+        """Kill the processes without reporting it to the API server, as on a power loss."""
         self._watched = False
         self._quiet()
         if self.alive:
@@ -305,7 +306,7 @@ class PodWorker:
             self._runtime.kill(self.pod)
 
     def thaw(self) -> None:
-        """The node goes on: the kubelet's own view of readiness replaces what the API server believed."""
+        """Resume after a freeze. The kubelet's own readiness state overwrites the state in the API server."""
         self._watched = True
         if self.pod.terminating:
             self.terminate()
@@ -322,8 +323,10 @@ class PodWorker:
             self._timers.later(self._api.draw("restart after exit"), self._start)
 
     def adopt(self) -> None:
-        """The kubelet was restarted: back-off and probe counts are forgotten, and before Kubernetes 1.35 the pod must
-        become Ready anew."""
+        """Take over the pod after a kubelet restart, resetting the backoff and probe counts.
+
+        Before Kubernetes 1.35, the pod must also pass its readiness probe again.
+        """
         self._watched = True
         self._backoff.reset()
         self._killing = False
@@ -341,7 +344,7 @@ class PodWorker:
         self._ready_without_probe()
 
     def remove_after_boot(self) -> None:
-        """It was being deleted when its node went down: the container is not started again."""
+        """Remove a pod that was terminating when its node went down, without restarting its container."""
         self._set_ready(False)
         self._timers.later(self._api.draw("terminating object goes after boot"), self._gone)
 
@@ -350,7 +353,7 @@ class PodWorker:
 
 
 class Kubelet:
-    """``running`` is False while the machine is off or ``frozen``, or the kubelet itself restarts."""
+    """The kubelet of one node. ``running`` is False while the node is off or frozen, or the kubelet is restarting."""
 
     def __init__(self, api: Api, runtime: Runtime, node: Node) -> None:
         self._api = api
@@ -376,7 +379,7 @@ class Kubelet:
             worker.terminate()
 
     def removed(self, pod: Pod) -> None:
-        """The object is gone; if somebody else removed it the container goes too."""
+        """Drop the worker of a removed pod, and kill its container if it is still running."""
         worker = self.workers.pop(pod.name, None)
         if worker is not None:
             worker.power_off()
@@ -397,7 +400,7 @@ class Kubelet:
             worker.freeze()
 
     def power_on(self) -> None:
-        """Back from :meth:`power_off` (boots) or from :meth:`freeze` (goes on)."""
+        """Boot after :meth:`power_off`, or resume after :meth:`freeze`."""
         if self.frozen:
             self.frozen = False
             self._timers.later(self._api.draw("node ready after freeze"), self._go_on)
@@ -405,7 +408,7 @@ class Kubelet:
             self._timers.later(self._api.draw("kubelet boots"), partial(self._begin, True))
 
     def restart(self) -> None:
-        """``systemctl restart kubelet``: containers go on, without probes for a while."""
+        """Simulate ``systemctl restart kubelet``. Containers keep running, but probes pause during the restart."""
         self._stop()
         for worker in self.workers.values():
             worker.freeze()

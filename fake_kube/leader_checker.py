@@ -1,7 +1,7 @@
-"""kube-ovn-leader-checker: the process that keeps leader labels, saves raft headers and may end its pod.
+"""Model kube-ovn-leader-checker, which maintains leader labels, saves Raft headers and can terminate its pod.
 
-In each ovn-central pod it runs in the foreground of the start script (:class:`fake_kube.start_script.Serve`).
-Source: pkg/ovn_leader_checker/ovn.go of kubeovn/kube-ovn.
+It runs in each ovn-central pod as the start script's foreground process (:class:`fake_kube.start_script.Serve`).
+Source: pkg/ovn_leader_checker/ovn.go in kubeovn/kube-ovn.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ _WORDS = {True: "true", False: "false"}
 
 @dataclass(frozen=True, slots=True)
 class LeaderFlags:
-    """Which of a pod's own servers lead, and whether its northd is active."""
+    """Whether each of a pod's servers is the leader, and whether its northd is active."""
 
     nb: bool
     sb: bool
@@ -33,10 +33,10 @@ class LeaderFlags:
 
 @dataclass(frozen=True, slots=True)
 class Peers:
-    """What is seen from a pod whose own server leads ``db``.
+    """The cluster as observed from a pod whose server is the leader of ``db``.
 
-    ``leaders``: other addresses of the pod's NODE_IPS whose server says that it leads; ``servers``: how many servers
-    the own ``cluster/status`` lists (None if it can't be had).
+    ``leaders`` lists the other addresses in the pod's NODE_IPS whose servers also report being the leader. ``servers``
+    is the number of servers in the local ``cluster/status``, or None if that is unavailable.
     """
 
     db: str
@@ -49,11 +49,13 @@ Ask = Callable[[Pod, Callable[[LeaderFlags | None], None]], None]
 
 @dataclass(frozen=True, slots=True)
 class Hooks:
-    """What some releases' checkers do besides setting labels.
+    """Callbacks for the actions that some releases' checkers take in addition to setting labels.
 
-    ``ask_peers(pod, db, done)`` is only called for a database that the pod's server leads. ``destroy(pod, db)`` deletes
-    the pod's own file of ``db`` (the integrity check). ``fatal(pod, reason)``: the pod's checker has ended, and with it
-    the start script. ``write_header(pod)`` saves the raft header of both databases.
+    Attributes:
+        ask_peers: Query the peers. It is called only for a database whose leader is in this pod.
+        destroy: Delete the pod's file for a database after the integrity check fails.
+        fatal: Report that the pod's checker has exited, which also ends the start script.
+        write_header: Save the Raft headers of both databases.
     """
 
     ask_peers: Callable[[Pod, str, Callable[[Peers], None]], None] | None = None
@@ -63,10 +65,11 @@ class Hooks:
 
 
 class LeaderChecker:
-    """The checkers of all running ovn-central pods; each looks every five seconds.
+    """The leader checkers of all running ovn-central pods. Each polls every five seconds.
 
-    ``ask(pod, done)`` looks at the pod's own servers, now or later. If a check of its pidfiles or a query fails, or the
-    start script is not that far yet, the answer is None or never comes, and the pod keeps its old labels.
+    ``ask(pod, done)`` queries the pod's own servers, synchronously or asynchronously. The result is None or never
+    arrives if a pidfile check or query fails, or if the start script has not reached the checker. The pod then keeps
+    its labels.
     """
 
     def __init__(self, cluster: Cluster, ask: Ask, profile: KubeOvnProfile, hooks: Hooks | None = None) -> None:
@@ -114,7 +117,7 @@ class LeaderChecker:
                 self._hooks.ask_peers(pod, db, lambda peers: self._judge(pod, peers))
 
     def _judge(self, pod: Pod, peers: Peers) -> None:
-        """A second leader, or (in some releases) a cluster smaller than NODE_IPS, ends the pod."""
+        """Terminate the pod on a duplicate leader or, in some releases, on fewer servers than NODE_IPS lists."""
         if not pod.running:
             return
         key = (pod.name, pod.restarts, peers.db)

@@ -1,4 +1,4 @@
-"""Nodes: which machines run, when the control plane notices, and their kubelets."""
+"""Model the machines, their kubelets, and the control plane's delayed detection of node failures."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ SILENT = "Unknown", "NodeStatusUnknown", "Kubelet stopped posting node status."
 
 
 def checked(old: Object | None, new: Object) -> Object:
-    """A Node as a client has written it. A cordon is a taint, too."""
+    """Validate a Node written by a client, and keep its unschedulable taint in sync with the cordon."""
     if old is None and new["status"].get("addresses"):
         raise answers.not_allowed("creating a node with addresses")
     effects = ("NoSchedule",) if new["spec"].get("unschedulable") else ()
@@ -36,7 +36,7 @@ def checked(old: Object | None, new: Object) -> Object:
 
 
 def _tainted(spec: Object, key: str, effects: tuple[str, ...]) -> Object:
-    """``spec`` with these taints of ``key``, and no others of it."""
+    """Return ``spec`` with its taints for ``key`` replaced by one taint for each of ``effects``."""
     taints = [taint for taint in spec.get("taints") or () if taint["key"] != key]
     taints += [{"effect": effect, "key": key} for effect in effects]
     rest = {name: value for name, value in spec.items() if name != "taints"}
@@ -50,7 +50,7 @@ def _conditions(ready: bool, at: float) -> list[Object]:
 
 
 class NodeController(Watcher):
-    """Heartbeats, taints and pod garbage collection."""
+    """The controller for node heartbeats, taints and pod garbage collection."""
 
     def __init__(self, api: Api, runtime: Runtime) -> None:
         self._api = api
@@ -61,7 +61,7 @@ class NodeController(Watcher):
         self._evictions: dict[str, Timer] = {}
 
     def add(self, name: str, address: str, labels: Mapping[str, str]) -> None:
-        """A machine that runs, and is registered by its kubelet. It gives the node ``labels`` besides its own."""
+        """Register a running machine as its kubelet would, with ``labels`` in addition to the default labels."""
         now, (major, minor) = self._api.now(), self._api.kubernetes.version
         meta = {
             "name": name,
@@ -94,7 +94,7 @@ class NodeController(Watcher):
                 self.kubelets[node.name].node = node
             else:
                 self.kubelets[node.name] = Kubelet(self._api, self._runtime, node)
-        elif change is Change.REMOVED:  # its pods are collected later, and the machine itself goes on
+        elif change is Change.REMOVED:  # The machine keeps running, and its pods are garbage-collected later.
             self._cancel(node)
             self._api.later(self._api.draw("orphan collected"), partial(self._collect, node))
 
@@ -112,11 +112,11 @@ class NodeController(Watcher):
     # -- machines -----------------------------------------------------------------------------------------------
 
     def machine(self, name: str) -> Node | None:
-        """The machine of that name, whether or not it has a Node object."""
+        """Return the named machine, even if its Node object has been deleted."""
         return self._machines.get(name)
 
     def down(self, node: Node, *, frozen: bool) -> None:
-        """The machine stops (``frozen``: its processes are only not scheduled). The API server learns it later."""
+        """Power off the machine, or only suspend it if ``frozen``. The control plane detects this later."""
         node.alive = False
         self._api.event("NodeDown", node.name)
         kubelet = self.kubelets[node.name]
@@ -139,7 +139,7 @@ class NodeController(Watcher):
         self._pending[node.name] = self._api.later(boot + ready, partial(self._back, node, frozen))
 
     def readdress(self, node: Node, address: str) -> None:
-        """The machine has another address."""
+        """Change the node's InternalIP."""
         addresses = [{"address": address, "type": "InternalIP"}, *node.item["status"]["addresses"][1:]]
         self._write(node, {**node.item, "status": {**node.item["status"], "addresses": addresses}})
 
@@ -169,7 +169,7 @@ class NodeController(Watcher):
             eviction.cancel()
         if node.name in self._api.nodes or frozen:
             self._report(node, True, ())
-        else:  # its object was deleted, and the labels with it: only a kubelet that starts registers its node
+        else:  # The Node and its labels were deleted. A kubelet only registers its node at startup.
             self.add(node.name, node.address, {})
 
     def _report(self, node: Node, ready: bool, effects: tuple[str, ...]) -> None:
@@ -180,7 +180,7 @@ class NodeController(Watcher):
     def _write(self, node: Node, item: Object) -> None:
         if self._api.nodes.get(node.name) is node:
             self._api.store.put(item)
-        else:  # the object was deleted
+        else:  # The Node object was deleted, so update only the machine.
             node.read(item)
             self._api.tell_node(node, Change.UPDATED)
 

@@ -1,6 +1,7 @@
-"""What controllers read of the objects that the modelled API server keeps.
+"""Typed views of the objects in the simulated API server, as used by the controllers.
 
-It belongs to :class:`fake_kube.cluster.Cluster`; others only read it. Times are seconds on the cluster's clock.
+:class:`fake_kube.cluster.Cluster` owns them, and other code must not modify them. Times are in seconds on the cluster's
+clock.
 """
 
 from __future__ import annotations
@@ -19,30 +20,30 @@ Object = dict[str, Any]
 APP_LABEL = "app"
 HASH_LABEL = "pod-template-hash"
 REVISION_LABEL = "controller-revision-hash"
-"""The same, on the pods of a DaemonSet."""
+"""The equivalent of ``HASH_LABEL`` for DaemonSet pods."""
 DELETION_COST = "controller.kubernetes.io/pod-deletion-cost"
 CONTROL_PLANE_LABEL = "node-role.kubernetes.io/control-plane"
 
 
 ZERO = datetime(2026, 1, 1, tzinfo=UTC)
-"""What the strings say when the cluster's clock shows 0."""
+"""The timestamp that corresponds to 0 on the cluster's clock."""
 
 SECOND = timedelta(seconds=1)
 
 
 @lru_cache(maxsize=256)
 def stamp(at: float) -> str:
-    """``at``, seconds on the cluster's clock, as the API writes it: here with microseconds, so that nothing is lost."""
+    """Format a time on the cluster's clock as an API timestamp, with microseconds to preserve precision."""
     return f"{(ZERO + timedelta(microseconds=round(at * 1e6))).isoformat(timespec='microseconds')[:26]}Z"
 
 
 def moment(text: str) -> float:
-    """The reverse of :func:`stamp`, to the microsecond."""
+    """Parse a timestamp from :func:`stamp` into seconds on the cluster's clock, to the microsecond."""
     return (datetime.fromisoformat(text) - ZERO) / SECOND
 
 
 class KubeError(Exception):
-    """A request that the API server or kubectl refuses; the text is what kubectl prints."""
+    """A request rejected by the API server or kubectl. The message is what kubectl prints."""
 
 
 class Phase(Enum):
@@ -53,7 +54,7 @@ class Phase(Enum):
 
 
 class State(Enum):
-    """State of a pod's one container."""
+    """The state of a pod's only container."""
 
     WAITING = "waiting"
     RUNNING = "running"
@@ -61,7 +62,7 @@ class State(Enum):
 
 
 class Tolerance(Enum):
-    """What a pod tolerates: nothing, every NoSchedule taint (cordon, unreachable), or every taint (no eviction)."""
+    """The taints that a pod tolerates: none, all NoSchedule taints (cordon, unreachable), or all (never evicted)."""
 
     NOTHING = "nothing"
     NO_SCHEDULE = "no-schedule"
@@ -70,7 +71,7 @@ class Tolerance(Enum):
 
 @dataclass(frozen=True, slots=True)
 class ProbeSpec:
-    """A probe. Seconds, except ``failures`` (failureThreshold)."""
+    """Probe settings. All values are in seconds except ``failures``, which is the failureThreshold."""
 
     period: float = 15.0
     failures: int = 3
@@ -78,17 +79,17 @@ class ProbeSpec:
     timeout: float = 45.0
 
     def __post_init__(self) -> None:
-        """15 and 15.0 are equal, and so must be what is read from them: the digest of a template."""
+        """Convert times to floats, so that 15 and 15.0 produce the same template digest."""
         for name in ("period", "initial_delay", "timeout"):
             object.__setattr__(self, name, float(getattr(self, name)))
 
 
 @dataclass(frozen=True, slots=True)
 class Selector:
-    """Where a pod may run: every key needs one of its values, or any value when the tuple is empty (``Exists``).
+    """The node labels that a pod requires. Each key must have one of its values, or any value if none is listed.
 
-    nodeSelector and required nodeAffinity decide alike; both are looked at when a pod is scheduled and when a kubelet
-    starts, never in between.
+    nodeSelector and required nodeAffinity behave alike. They are evaluated only when a pod is scheduled or admitted,
+    and when a kubelet starts.
     """
 
     terms: tuple[tuple[str, tuple[str, ...]], ...] = ()
@@ -100,7 +101,7 @@ class Selector:
 
 @dataclass(frozen=True, slots=True)
 class Template:
-    """A pod template: everything that makes a new ReplicaSet when it changes."""
+    """A pod template. Any change to it results in a different ReplicaSet."""
 
     app: str
     env: tuple[tuple[str, str], ...] = ()
@@ -110,33 +111,33 @@ class Template:
     readiness: ProbeSpec | None = None
     liveness: ProbeSpec | None = None
     item: Object = field(default_factory=dict, repr=False, compare=False)
-    """The template as somebody has written it."""
+    """The template as the client wrote it."""
     more: str = field(default="", repr=False)
-    """What else tells it apart from the template that its workload began with."""
+    """The unmodelled fields as JSON, if they differ from the workload's first template."""
     digest: str = field(init=False, repr=False, compare=False)
-    """A stable stand-in for pod-template-hash: ten characters of the alphabet that Kubernetes uses."""
+    """A stable substitute for pod-template-hash: ten characters from the alphabet that Kubernetes uses."""
 
     def __post_init__(self) -> None:
         object.__setattr__(self, "digest", stable_name(repr(self) + self.more, 10))
 
 
 def stable_name(text: str, length: int) -> str:
-    """``length`` characters that depend on ``text`` alone."""
+    """Return ``length`` characters derived deterministically from ``text``."""
     alphabet = "bcdfghjklmnpqrstvwxz2456789"
     return "".join(alphabet[byte % len(alphabet)] for byte in hashlib.sha256(text.encode()).digest()[:length])
 
 
 @lru_cache(maxsize=4096)
 def uid(*words: object) -> str:
-    """An id that stays the same as long as the object does."""
+    """Return a deterministic UID for the object identified by ``words``."""
     return str(uuid.uuid5(uuid.NAMESPACE_OID, "/".join(map(str, words))))
 
 
 @dataclass(frozen=True, slots=True)
 class Status:
-    """Counts as in a workload's ``status``: pods being deleted and Failed pods do not count.
+    """The pod counts in a workload's ``status``. Terminating and Failed pods are excluded.
 
-    ``desired`` is ``spec.replicas``, or the nodes that a DaemonSet should run on.
+    ``desired`` is ``spec.replicas``, or the number of nodes that a DaemonSet should run on.
     """
 
     desired: int = 0
@@ -147,10 +148,11 @@ class Status:
 
 
 class Node:
-    """What controllers read of a Node object. ``item`` is the object as it is now.
+    """The controllers' view of a Node. ``item`` is the current object.
 
-    ``ready`` is what the API server says; whether the machine runs is ``alive`` (not visible to kubectl). A ``tainted``
-    node takes only pods that tolerate everything or cordons; one that is ``evicting`` none but the first.
+    ``ready`` is the condition in the API server. ``alive`` is whether the machine is actually running, which kubectl
+    cannot see. A ``tainted`` node accepts only pods that tolerate NoSchedule. An ``evicting`` node accepts only pods
+    that tolerate all taints.
     """
 
     __slots__ = ("address", "alive", "evicting", "item", "labels", "name", "ready", "tainted", "unschedulable")
@@ -173,16 +175,18 @@ class Node:
 
 
 class Pod:
-    """What controllers read of a Pod, which has one container. ``item`` is the object as it is now.
+    """The controllers' view of a single-container Pod. ``item`` is the current object.
 
-    ``owner`` is its ReplicaSet or DaemonSet, ``controller`` its Deployment or DaemonSet, ``target`` the node for which
-    a DaemonSet has made it. A pod that somebody has made by hand has none of them, and no ``app``. Outside Kube-OVN's
-    namespace all these names begin with ``NAMESPACE/``.
+    ``owner`` is its ReplicaSet or DaemonSet, and ``controller`` is its Deployment or DaemonSet. ``target`` is the node
+    that a DaemonSet created it for. A manually created pod has none of these, and no ``app``. Outside Kube-OVN's
+    namespace, the names of the pod, its owners and its app start with ``NAMESPACE/``.
 
-    The status is its kubelet's, from ``address`` on. ``reason`` is the container's: ``ContainerCreating``,
-    ``CrashLoopBackOff``, ``Completed`` or ``Error``; ``pod_reason`` the pod's (``NodeAffinity`` when a kubelet refused
-    it). ``ready_since`` is the Ready condition's lastTransitionTime, also of a change to False; None before the first.
-    ``last_exit`` is the exit code of the container's last life (143 after a signal).
+    The attributes from ``address`` onward are the status, which the kubelet maintains:
+
+    - ``reason`` applies to the container: ``ContainerCreating``, ``CrashLoopBackOff``, ``Completed`` or ``Error``.
+    - ``pod_reason`` applies to the pod. It is ``NodeAffinity`` if a kubelet rejected the pod.
+    - ``ready_since`` is the time of the Ready condition's last transition in either direction, or None.
+    - ``last_exit`` is the container's last exit code, which is 143 after a signal.
     """
 
     def __init__(self, item: Object, name: str, template: Template, controller: str) -> None:
@@ -224,16 +228,16 @@ class Pod:
 
     @property
     def active(self) -> bool:
-        """Counts for its owner: neither finished nor being deleted."""
+        """Whether the pod counts towards its owner's replicas, because it is neither finished nor terminating."""
         return not self.terminating and self.phase not in (Phase.SUCCEEDED, Phase.FAILED)
 
     @property
     def running(self) -> bool:
-        """Its container's processes run, as far as the kubelet knows."""
+        """Whether the container is running, as last reported by the kubelet."""
         return self.state is State.RUNNING
 
     def available(self, now: float, min_ready_seconds: float) -> bool:
-        """Ready for at least ``min_ready_seconds``."""
+        """Return whether the pod has been Ready for at least ``min_ready_seconds``."""
         if not self.ready or self.ready_since is None:
             return False
         return min_ready_seconds <= 0 or now - self.ready_since >= min_ready_seconds - 1e-9
@@ -241,7 +245,10 @@ class Pod:
 
 @dataclass(slots=True, eq=False)
 class ReplicaSet:
-    """``desired`` and ``maximum`` are the annotations that proportional scaling reads; ``revision`` the rollout's."""
+    """A ReplicaSet of a Deployment.
+
+    ``desired`` and ``maximum`` are the annotations used for proportional scaling. ``revision`` is the rollout revision.
+    """
 
     name: str
     deployment: str
@@ -263,15 +270,15 @@ class ReplicaSet:
 
 
 class Workload:
-    """What controllers read of a Deployment or a DaemonSet. ``item`` is the object as it is now.
+    """The controllers' view of a Deployment or DaemonSet. ``item`` is the current object.
 
-    ``status`` and ``observed`` are the controller's; ``observed`` follows ``generation`` when it has seen a change.
-    ``first`` is the template that the workload began with.
+    The controller maintains ``status`` and ``observed``, which is the last ``generation`` that it processed. ``first``
+    is the template that the workload was created with.
     """
 
     paused = False
     replicas = 0
-    """As many pods should run."""
+    """The desired number of pods."""
 
     def __init__(self, item: Object, name: str, template: Template) -> None:
         self.name = name
@@ -308,7 +315,7 @@ class Workload:
 
     @property
     def max_surge(self) -> int:
-        """Whole pods: percents are rounded up."""
+        """``maxSurge`` as a number of pods. Percentages are rounded up."""
         return resolve(self.surge, self.replicas, up=True)
 
     @property
@@ -317,8 +324,11 @@ class Workload:
 
 
 class Deployment(Workload):
-    """``progressed`` is when the rollout last got on, ``complete`` whether it has ended, ``held`` whether it was paused
-    when its controller looked last."""
+    """The controllers' view of a Deployment.
+
+    ``progressed`` is the time when the rollout last made progress, and ``complete`` is whether it has finished.
+    ``held`` is whether the Deployment was paused at the controller's last sync.
+    """
 
     def __init__(self, item: Object, name: str, template: Template) -> None:
         self.progressed = 0.0
@@ -333,7 +343,10 @@ class Deployment(Workload):
 
     @property
     def max_unavailable(self) -> int:
-        """Whole pods: percents are rounded down; 1 when both would be 0, never more than the replicas."""
+        """``maxUnavailable`` as a number of pods, at most ``replicas``.
+
+        Percentages are rounded down. If this and ``max_surge`` would both be 0 in a rolling update, the value is 1.
+        """
         if self.strategy == "Recreate":
             return 0
         unavailable = resolve(self.unavailable, self.replicas, up=False)
@@ -343,11 +356,11 @@ class Deployment(Workload):
 
 
 class DaemonSet(Workload):
-    """``replicas`` are the nodes that match."""
+    """The controllers' view of a DaemonSet. ``replicas`` is the number of matching nodes."""
 
 
 def reference(owner: Workload | ReplicaSet) -> Object:
-    """An entry of ``ownerReferences``."""
+    """Return the ``ownerReferences`` entry that points to ``owner``."""
     named = {
         "apiVersion": "apps/v1",
         "kind": type(owner).__name__,
@@ -358,7 +371,7 @@ def reference(owner: Workload | ReplicaSet) -> Object:
 
 
 def resolve(value: int | str, of: int, *, up: bool) -> int:
-    """Pods meant by ``value`` (pods, or a percentage like ``"25%"``) among ``of``. Raises ValueError for nonsense."""
+    """Convert a count, or a percentage of ``of`` such as ``"25%"``, to pods. Raise ValueError if it is invalid."""
     if isinstance(value, int):
         number = value
     else:
@@ -372,14 +385,14 @@ def resolve(value: int | str, of: int, *, up: bool) -> int:
 
 
 def pinned(spec: Object, node: str) -> Object:
-    """The spec of a pod with the affinity by which a DaemonSet's controller sends it to its node."""
+    """Return a pod spec with the node affinity that the DaemonSet controller uses to pin it to ``node``."""
     terms = [{"matchFields": [{"key": "metadata.name", "operator": "In", "values": [node]}]}]
     affinity = {"nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": terms}}}
     return {**spec, "affinity": (spec.get("affinity") or {}) | affinity}
 
 
 def target(spec: Object) -> str | None:
-    """The node to which :func:`pinned` sends a pod."""
+    """Return the node that :func:`pinned` assigned to the pod spec, or None."""
     affinity = (spec.get("affinity") or {}).get("nodeAffinity") or {}
     terms: Sequence[Object] = (affinity.get("requiredDuringSchedulingIgnoredDuringExecution") or {}).get(
         "nodeSelectorTerms"
@@ -389,8 +402,7 @@ def target(spec: Object) -> str | None:
 
 
 def container_env(pod: Pod) -> dict[str, str]:
-    """What the container sees: the template's variables, and the variables that Kubernetes fills in from the pod's
-    status."""
+    """Return the container's environment: the template's variables plus those from the downward API."""
     address = pod.address or ""
     return {**pod.env, "POD_IP": address, "POD_IPS": address, "POD_NAME": pod.name}
 
@@ -399,7 +411,7 @@ NEW_POD: Object = {"phase": "Pending", "qosClass": "BestEffort"}
 
 
 def pod_status(pod: Pod) -> Object:
-    """What the object says of a pod that is bound to a node, or that no node takes."""
+    """Build the ``status`` of a pod that is either bound to a node or unschedulable."""
     created = stamp(pod.created)
     status: Object = {**NEW_POD, "phase": pod.phase.value}
     status |= {"reason": pod.pod_reason} if pod.pod_reason else {}

@@ -1,5 +1,7 @@
-"""Who owns which fields of an object: what a server-side apply refuses, takes over and takes away (Kubernetes' docs,
-"Server-Side Apply"; the form of ``fieldsV1`` is that of structured-merge-diff)."""
+"""Track field ownership, which determines what a server-side apply rejects, takes over and removes.
+
+See "Server-Side Apply" in the Kubernetes documentation. ``fieldsV1`` uses the format of structured-merge-diff.
+"""
 
 from __future__ import annotations
 
@@ -12,15 +14,17 @@ from fake_kube.objects import Object
 from fake_kube.patches import MERGE_KEYS, strategic
 
 Path = tuple[str, ...]
-"""As in ``fieldsV1``: ``f:spec``, ``f:containers``, ``k:{"name":"a"}``."""
+"""A field path in ``fieldsV1`` notation, with elements such as ``f:spec`` and ``k:{"name":"a"}``."""
 
 NOBODYS = ("f:apiVersion", "f:kind", "f:status")
 OF_THE_SERVER = ("name", "namespace", "managedFields", "resourceVersion", "uid", "creationTimestamp", "generation")
 
 
 def fields(item: Object, other: Any = ...) -> dict[Path, Any]:
-    """The single fields of an object, or of what somebody applies, with their values. The parts that ``item`` shares
-    with ``other``, as most of a changed object, are left out."""
+    """Return the leaf fields of an object or apply configuration, with their values.
+
+    Subtrees that ``item`` shares with ``other`` are skipped. After a typical update, that is most of the object.
+    """
     found: dict[Path, Any] = {}
     _collect("", item, (), found, other)
     served = [("f:metadata", f"f:{name}") for name in OF_THE_SERVER]
@@ -44,19 +48,19 @@ def _collect(name: str, part: Any, at: Path, found: dict[Path, Any], other: Any 
 
 
 def _key(name: str, one: Any) -> str:
-    """How an item of a merged list is named; "" in other lists."""
+    """Return the path element for an item in a list with a merge key, or an empty string for other lists."""
     key = next((key for key in MERGE_KEYS.get(name, ()) if isinstance(one, dict) and key in one), None)
     return f"k:{json.dumps({key: one[key]}, separators=(',', ':'))}" if key is not None else ""
 
 
 def changed(old: Object, new: Object) -> frozenset[Path]:
-    """The fields that ``new`` has otherwise than ``old``."""
+    """Return the fields that ``new`` adds or changes relative to ``old``."""
     before = fields(old, new)
     return frozenset(path for path, value in fields(new, old).items() if path not in before or before[path] != value)
 
 
 def written(paths: Collection[Path]) -> Object:
-    """As ``fieldsV1``."""
+    """Serialize field paths as ``fieldsV1``."""
     found: Object = {}
     for path in sorted(paths):
         part = found
@@ -66,7 +70,7 @@ def written(paths: Collection[Path]) -> Object:
 
 
 def read(entry: Mapping[str, Any]) -> frozenset[Path]:
-    """The fields of an entry of ``managedFields``."""
+    """Return the field paths of a ``managedFields`` entry."""
     found, left = set[Path](), [(Path(), entry.get("fieldsV1") or {})]
     while left:
         path, part = left.pop()
@@ -76,7 +80,7 @@ def read(entry: Mapping[str, Any]) -> frozenset[Path]:
 
 
 def owns(entry: Mapping[str, Any], path: Path) -> bool:
-    """Whether :func:`read` finds ``path``, at a small part of its cost."""
+    """Return whether ``path`` is in :func:`read`'s result, without the cost of parsing the whole entry."""
     part = entry.get("fieldsV1")
     for word in path:
         if not part or word not in part:
@@ -86,9 +90,11 @@ def owns(entry: Mapping[str, Any], path: Path) -> bool:
 
 
 def applied(old: Object, config: Object, manager: str, *, force: bool) -> Object:
-    """``old`` with what ``manager`` applies now, and without what it alone has applied before and leaves out now.
+    """Apply ``config`` to ``old`` as ``manager``, and return the result.
 
-    Raises :class:`Refusal` if others own a field that would change, unless ``force``."""
+    Fields that only this manager owned and now omits are removed. Unless ``force`` is set, raise :class:`Refusal` if a
+    field owned by another manager would change.
+    """
     mine, now, others, before = fields(config), fields(old), set[Path](), frozenset[Path]()
     conflicts: dict[str, list[str]] = {}
     for entry in old["metadata"].get("managedFields", ()):

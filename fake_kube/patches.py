@@ -1,7 +1,7 @@
-"""Merges of objects: patches as an API server takes them, except for JSON patches (RFC 6902).
+"""Apply merge patches and strategic merge patches as the API server does. JSON Patch (RFC 6902) is not covered.
 
-A strategic merge is Kubernetes' own: which lists are merged, and by which field, stands in the tags ``patchStrategy``
-and ``patchMergeKey`` of its Go types (k8s.io/api). What is merged shares the parts that no patch touches.
+Strategic merge is specific to Kubernetes. The ``patchStrategy`` and ``patchMergeKey`` tags on its Go types (k8s.io/api)
+define which lists are merged and by which key. The result shares unpatched subtrees with the original.
 """
 
 from __future__ import annotations
@@ -28,20 +28,20 @@ MERGE_KEYS: Mapping[str, tuple[str, ...]] = {
     "volumeMounts": ("mountPath",),
     "volumes": ("name",),
 }
-"""List -> the field by which its items are told apart; of two names the first that an item has. Others are replaced."""
+"""The merge keys by list name. The first key that an item has identifies it. Unlisted lists are replaced."""
 
 MERGE = "application/merge-patch+json"
 STRATEGIC = "application/strategic-merge-patch+json"
 SETS = ("finalizers",)
-"""Lists of words that a strategic merge adds to."""
+"""The lists of strings that a strategic merge treats as sets."""
 
 
 class BadPatch(ValueError):
-    """A patch that can't be read, or does not fit the object."""
+    """A patch that is malformed or cannot be applied to the object."""
 
 
 def merged(item: Any, patch: Any) -> Any:
-    """``application/merge-patch+json`` (RFC 7386)."""
+    """Apply an ``application/merge-patch+json`` patch (RFC 7386)."""
     if not isinstance(patch, dict):
         return patch
     found = dict(item) if isinstance(item, dict) else {}
@@ -54,7 +54,7 @@ def merged(item: Any, patch: Any) -> Any:
 
 
 def strategic(item: Any, patch: Any) -> Any:
-    """``application/strategic-merge-patch+json``. Raises :class:`BadPatch`."""
+    """Apply an ``application/strategic-merge-patch+json`` patch. Raise :class:`BadPatch` if it is invalid."""
     if not isinstance(patch, dict):
         return patch
     directive = patch.get("$patch")
@@ -109,7 +109,7 @@ def _list(name: str, mine: list[Any], theirs: list[Any]) -> list[Any]:
 
 
 def _sort(found: Object, name: str, order: list[Any]) -> None:
-    """Items that ``order`` names stand in its order; others stay behind the item that they followed."""
+    """Sort a list by ``order``. An item that is not in ``order`` stays after its current predecessor."""
     items = found.get(name)
     if not isinstance(items, list):
         return
@@ -128,4 +128,4 @@ def _identity(name: str, one: Any) -> Any:
 
 
 KINDS: Mapping[str, Callable[[Any, Any], Any]] = {MERGE: merged, STRATEGIC: strategic}
-"""Content type -> how it is applied."""
+"""The patch function for each content type."""

@@ -1,4 +1,4 @@
-"""What differs between Kubernetes releases and between Kube-OVN releases, as values."""
+"""Profiles that describe how behavior differs between Kubernetes releases and between Kube-OVN releases."""
 
 from __future__ import annotations
 
@@ -9,13 +9,15 @@ from enum import Enum
 
 @dataclass(frozen=True, slots=True)
 class KubernetesProfile:
-    """One Kubernetes minor release, where releases differ.
+    """The version-specific behavior of one Kubernetes minor release.
 
-    ``logarithmic_rank``: ages in the victim ranking are compared by powers of two and ties are a coin toss.
-    ``random_first_probe``: the first probe of every new pod waits 0 to one period; else only after a kubelet start.
-    ``keeps_ready``: a kubelet that restarts leaves pods as Ready as they were (kubernetes/kubernetes#134746).
-    ``ends_deleted_pods``: a deleted pod is Failed as soon as its processes have ended (kubernetes/kubernetes#115331),
-    and from then on neither the scheduler nor a DaemonSet waits for it.
+    Attributes:
+        logarithmic_rank: Scale-down compares pod ages by powers of two and breaks ties randomly.
+        random_first_probe: Every new pod's first probe is delayed by up to one period. Otherwise, this happens only
+            after a kubelet starts.
+        keeps_ready: A kubelet restart preserves pod readiness (kubernetes/kubernetes#134746).
+        ends_deleted_pods: A deleted pod becomes Failed when its processes exit (kubernetes/kubernetes#115331). The
+            scheduler and DaemonSets then stop waiting for it.
     """
 
     version: tuple[int, int]
@@ -28,7 +30,7 @@ class KubernetesProfile:
 
 
 def kubernetes_profile(version: tuple[int, int]) -> KubernetesProfile:
-    """The profile of a release, ``(1, 20)`` or later. Raises ValueError for anything else."""
+    """Return the profile for Kubernetes ``(1, 20)`` or later. Raise ValueError for any other version."""
     if version[0] != 1 or not 20 <= version[1] < 100:
         raise ValueError(f"no profile for Kubernetes {'.'.join(map(str, version))}: 1.20 or later is modelled")
     late = version >= (1, 22)
@@ -36,7 +38,7 @@ def kubernetes_profile(version: tuple[int, int]) -> KubernetesProfile:
 
 
 class ScriptGeneration(Enum):
-    """How start-db.sh treats a lost or bad database file."""
+    """The generations of start-db.sh, which differ in how they handle a missing or damaged database file."""
 
     NO_HEADER = "no_header"
     HEADER = "header"
@@ -44,7 +46,7 @@ class ScriptGeneration(Enum):
 
 
 class DuplicateLeader(Enum):
-    """What the leader checker does when a peer says that it is leader too."""
+    """The leader checker's reaction when a peer also reports being the leader."""
 
     IGNORED = "none"
     AT_ONCE = "at once"
@@ -52,21 +54,25 @@ class DuplicateLeader(Enum):
 
     @property
     def strikes(self) -> int:
-        """Sightings in a row until the pod is made to restart; 0 is never."""
+        """The number of consecutive detections that restart the pod, or 0 if it never restarts."""
         return {DuplicateLeader.IGNORED: 0, DuplicateLeader.AT_ONCE: 1, DuplicateLeader.THREE_STRIKES: 3}[self]
 
 
 @dataclass(frozen=True, slots=True)
 class KubeOvnProfile:
-    """One Kube-OVN release.
+    """The version-specific behavior of one Kube-OVN release.
 
-    ``gate_exact``: the own address must be a whole item of NODE_IPS (before 1.12.5 a substring was enough).
-    ``gate_strips_spaces``: blanks in NODE_IPS are removed first. ``purge_unjoined``: seconds after which a file that
-    never joined is removed, or None. ``fix_cluster`` and ``rebuild_cluster``: what a damaged file gets.
-    ``joining_is_healthy``: the health check overlooks a server that has not joined yet. ``integrity_check``: a leader
-    with fewer servers than NODE_IPS has items deletes its own database. ``agents_see_databases``: ovs-ovn has the
-    directory of ovn-central's databases, too. ``sets_version_compatibility``: if OVN_VERSION_COMPATIBILITY is not
-    empty, the start script writes it to the leader of nb, and exits if that leader is not in NODE_IPS.
+    Attributes:
+        gate_exact: The pod's address must equal an item of NODE_IPS. Before 1.12.5, a substring was enough.
+        gate_strips_spaces: Whitespace is removed from NODE_IPS before that check.
+        purge_unjoined: The age in seconds at which a file that never joined is removed, or None.
+        fix_cluster: The start script runs ``ovsdb-tool fix-cluster`` on a damaged file.
+        rebuild_cluster: The start script replaces a damaged file with a joining file.
+        joining_is_healthy: The health check passes for a server that has not joined yet.
+        integrity_check: A leader deletes its database if it has fewer servers than NODE_IPS lists.
+        agents_see_databases: ovs-ovn also mounts ovn-central's database directory.
+        sets_version_compatibility: The start script writes a non-empty OVN_VERSION_COMPATIBILITY to the nb leader,
+            and exits if that leader is not in NODE_IPS.
     """
 
     release: str
@@ -88,7 +94,7 @@ class KubeOvnProfile:
 
     @property
     def writes_header(self) -> bool:
-        """The leader checker saves the raft header (``.hdr``) next to each database."""
+        """Whether the leader checker saves the Raft header (``.hdr``) next to each database."""
         return self.generation is not ScriptGeneration.NO_HEADER
 
 
@@ -98,10 +104,10 @@ _INTEGRITY = frozenset({(1, 15, 9), (1, 15, 10), (1, 16, 0), (1, 16, 1)})
 
 
 def kube_ovn_profile(release: str) -> KubeOvnProfile:
-    """The profile of a release like ``v1.13.15``, or of the development branch (``master``).
+    """Return the profile for a release such as ``v1.13.15``, or for the development branch (``master``).
 
-    Raises ValueError for anything that is not a release from 1.10 on. Sources: docs/facts.md, and the history
-    of dist/images/start-db.sh in kubeovn/kube-ovn.
+    Raise ValueError unless the release is between 1.10 and 1.20. Sources: docs/facts.md and the history of
+    dist/images/start-db.sh in kubeovn/kube-ovn.
     """
     master = release == MASTER
     match = _RELEASE.fullmatch(release)
@@ -132,7 +138,7 @@ def kube_ovn_profile(release: str) -> KubeOvnProfile:
 
 
 class _Since:
-    """Whether a release has a change, given the first minor that has it and first patches on older branches."""
+    """A predicate for whether a release includes a change, given its first release and any backports."""
 
     def __init__(self, version: tuple[int, int, int]) -> None:
         self._version = version

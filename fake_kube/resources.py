@@ -1,4 +1,4 @@
-"""What the API server of a lab has: its groups, resources and verbs."""
+"""The API groups, resources and verbs that the lab's API server supports."""
 
 from __future__ import annotations
 
@@ -13,8 +13,7 @@ CREATE = ("create",)
 
 @dataclass(frozen=True, slots=True, eq=False)
 class Resource:
-    """One kind of objects. ``name`` is the plural, as in URLs; ``parts`` are subresources, each with its kind and
-    verbs."""
+    """An API resource. ``name`` is the plural used in URLs. ``parts`` maps subresources to their kind and verbs."""
 
     name: str
     kind: str
@@ -25,34 +24,34 @@ class Resource:
     verbs: tuple[str, ...] = ALL_VERBS
     parts: dict[str, tuple[str, tuple[str, ...]]] = field(default_factory=dict)
     everywhere: bool = False
-    """Part of what ``kubectl get all`` shows."""
+    """Whether ``kubectl get all`` includes this resource."""
     renamed: dict[str, str] = field(default_factory=dict)
-    """Fields that have another name here than in the version in which the objects are stored: that one -> this one."""
+    """The fields renamed in this version: name in the storage version -> name in this version."""
 
     @property
     def api(self) -> str:
-        """``apiVersion`` of its objects."""
+        """The ``apiVersion`` of this resource's objects."""
         return f"{self.group}/{self.version}" if self.group else self.version
 
     @property
     def root(self) -> str:
-        """Where its URLs begin."""
+        """The URL prefix of this resource's API group and version."""
         return f"/apis/{self.api}" if self.group else f"/api/{self.version}"
 
     def shown(self, item: dict[str, Any]) -> dict[str, Any]:
-        """A stored object in this version."""
+        """Convert a stored object to this version."""
         if item.get("apiVersion") == self.api:
             return item
         return {self.renamed.get(key, key): part for key, part in item.items()} | {"apiVersion": self.api}
 
     def stored(self, item: dict[str, Any]) -> dict[str, Any]:
-        """The reverse, but for the version: the store writes it."""
+        """Convert an object's field names to the storage version. The store sets ``apiVersion``."""
         names = {name: key for key, name in self.renamed.items()}
         return {names.get(key, key): part for key, part in item.items()}
 
     @property
     def full_name(self) -> str:
-        """As in messages: ``deployments.apps``."""
+        """The name used in messages, such as ``deployments.apps``."""
         return f"{self.name}.{self.group}" if self.group else self.name
 
 
@@ -94,7 +93,7 @@ NEWER_EVENTS = Resource(
         "source": "deprecatedSource",
     },
 )
-"""The same objects (k8s.io/kubernetes, pkg/apis/events/v1/conversion.go)."""
+"""The same objects as ``EVENTS``, in a newer API (k8s.io/kubernetes, pkg/apis/events/v1/conversion.go)."""
 SLICES = Resource("endpointslices", "EndpointSlice", "discovery.k8s.io")
 ENDPOINTS = Resource("endpoints", "Endpoints", short=("ep",))
 LEASES = Resource("leases", "Lease", "coordination.k8s.io")
@@ -129,12 +128,14 @@ RESOURCES = (
     Resource("jobs", "Job", "batch", everywhere=True, parts={"status": STATUS}),
     BUDGETS,
 )
-"""Those that the simulated cluster uses. A lab adds all others of a real server (:meth:`fake_kube.store.Store.add`)."""
+"""The resources that the simulation uses. A lab adds a real server's others with :meth:`fake_kube.store.Store.add`."""
 
 
 def defined(definition: dict[str, Any], version: dict[str, Any] | None = None) -> Resource:
-    """What a CustomResourceDefinition defines, in one of its versions, or that in which it is stored. Raises KeyError,
-    TypeError or ValueError for one that can't be read."""
+    """Return the resource that a CustomResourceDefinition defines, in ``version`` or else its storage version.
+
+    Raise KeyError, TypeError or ValueError if the definition is malformed.
+    """
     spec = definition["spec"]
     names, version = spec["names"], version or max(spec["versions"], key=lambda one: one["storage"])
     parts = (("scale", SCALE), ("status", STATUS))
@@ -151,5 +152,5 @@ def defined(definition: dict[str, Any], version: dict[str, Any] | None = None) -
 
 
 def found(known: Iterable[Resource], group: str, version: str, name: str) -> Resource | None:
-    """The resource of a URL."""
+    """Return the resource with the group, version and name from a URL, or None."""
     return next((one for one in known if (one.group, one.version, one.name) == (group, version, name)), None)

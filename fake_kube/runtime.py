@@ -1,7 +1,7 @@
-"""What the modelled Kubernetes needs from outside: a clock, a source of choices, and something that runs containers.
+"""The interfaces that the Kubernetes model depends on: a clock, a source of choices and a container runtime.
 
-``sim`` hands in virtual time and simulated servers, ``ovsdb`` real (scaled) time and real processes. All times are in
-seconds of cluster time.
+The ``sim`` backend supplies virtual time and simulated servers. The ``ovsdb`` backend supplies scaled real time and
+real processes. All times are in seconds of cluster time.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ class Timer(Protocol):
 
 
 class Clock(Protocol):
-    """Calls are made one at a time, in order of their time; never from within ``call_later`` itself."""
+    """A clock that runs callbacks one at a time in time order, and never from within ``call_later``."""
 
     def now(self) -> float: ...
 
@@ -27,7 +27,7 @@ class Clock(Protocol):
 
 
 class Choices(Protocol):
-    """A named choice in ``range(n)``; 0 means "nothing bad happens"."""
+    """A source of named choices in ``range(n)``, where 0 is the fault-free default."""
 
     def choose(self, name: str, n: int) -> int: ...
 
@@ -40,15 +40,18 @@ class ProbeKind(Enum):
 class Runtime(Protocol):
     """The container runtime of all nodes.
 
-    A pod has one container. ``exited`` may be called once for each start, never after ``kill`` of that start, never
-    from within ``start``.
+    Each pod has one container. ``exited`` may be called at most once per start. It must not be called from within
+    ``start`` or after the container was killed.
     """
 
     def start(self, pod: Pod, exited: Callable[[int], None]) -> None:
-        """Start the container of ``pod`` on ``pod.node`` with ``pod.env``; ``exited(code)`` if it ends by itself."""
+        """Start the container on ``pod.node`` with ``pod.env``. Call ``exited(code)`` if it exits on its own."""
 
     def kill(self, pod: Pod) -> None:
-        """The container's processes are gone when this returns (SIGKILL: a bash PID 1 takes its children with it)."""
+        """Kill all of the container's processes before returning, as SIGKILL to its PID 1 does."""
 
     def probe(self, pod: Pod, kind: ProbeKind, done: Callable[[bool], None]) -> bool | None:
-        """Run the probe command; ``done(healthy)`` now or later. True: it was healthy, and stays so until a kill."""
+        """Run the probe and call ``done(healthy)``, synchronously or later.
+
+        Return True if the container is healthy and will stay healthy until it is killed.
+        """

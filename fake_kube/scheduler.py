@@ -1,4 +1,4 @@
-"""The scheduler: which node a pod gets, and when one that fitted nowhere is tried again."""
+"""The scheduler, which binds pods to nodes and retries unschedulable pods."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from fake_kube.runtime import Timer
 
 
 class Scheduler(Watcher):
-    """Checks labels, taints and required host anti-affinity when a pod is bound, and never again."""
+    """A scheduler that checks labels, taints and required host anti-affinity only when it binds a pod."""
 
     def __init__(self, api: Api) -> None:
         self._api = api
@@ -33,7 +33,7 @@ class Scheduler(Watcher):
         self._wake("scheduler retries after label")
 
     def _wake(self, delay: str) -> None:
-        """Try again the waiting pods that would fit now, each after its own back-off."""
+        """Retry the unschedulable pods that now fit on a node, each after its own backoff."""
         for pod in list(self._waiting.values()):
             if self._candidates(pod):
                 del self._waiting[pod.name]
@@ -56,7 +56,7 @@ class Scheduler(Watcher):
         self._api.bind(pod, nodes[self._api.pick("scheduler picks node", len(nodes))])
 
     def _candidates(self, pod: Pod) -> list[Node]:
-        """Nodes that fit, the likeliest first: fewest pods of the same app, then the usual order."""
+        """Return the feasible nodes, best first: Ready, not cordoned, fewest pods of the app, then creation order."""
         app = pod.app or pod.template.app
         nodes = [node for node in self._api.nodes.values() if self._fits(pod, node)]
         if len(nodes) > 1:
@@ -74,7 +74,7 @@ class Scheduler(Watcher):
             return False
         if not template.selector.matches(node.labels):
             return False
-        # A pod that is being deleted blocks its node, a finished one does not.
+        # A terminating pod still counts for anti-affinity, but a finished pod does not.
         there = (
             other.app for other in self._api.pods_on(node.name) if other.phase not in (Phase.FAILED, Phase.SUCCEEDED)
         )

@@ -1,4 +1,4 @@
-"""Which objects are meant: label selectors and field selectors."""
+"""Parse and evaluate label selectors and field selectors."""
 
 from __future__ import annotations
 
@@ -18,14 +18,14 @@ _ONE = re.compile(r"\s*(?P<not>!?)\s*(?P<key>[\w./-]+)\s*(?:(?P<how>==?|!=|<|>)\
 
 @lru_cache(maxsize=256)
 def by_labels(text: str) -> Test:
-    """``app in (a,b),role!=c,!x``. Raises ValueError for what is none."""
+    """Compile a label selector such as ``app in (a,b),role!=c,!x``. Raise ValueError if it is invalid."""
     tests = list(_requirements(text))
     every = tests[0] if len(tests) == 1 else lambda labels: all(test(labels) for test in tests)
     return lambda one: every(one["metadata"].get("labels") or {})
 
 
 def written(selector: Object) -> str:
-    """A LabelSelector of an object, in the form that :func:`by_labels` reads."""
+    """Format a LabelSelector object in the syntax that :func:`by_labels` accepts."""
     forms = {"In": "{} in ({})", "NotIn": "{} notin ({})", "Exists": "{}", "DoesNotExist": "!{}"}
     terms = [f"{key}={value}" for key, value in sorted((selector.get("matchLabels") or {}).items())]
     for one in selector.get("matchExpressions") or ():
@@ -34,7 +34,7 @@ def written(selector: Object) -> str:
 
 
 def chooses(selector: Object | None, item: Object) -> bool:
-    """An empty LabelSelector chooses every object, a missing one none."""
+    """Return whether a LabelSelector matches ``item``. An empty selector matches everything, and None nothing."""
     return selector is not None and by_labels(written(selector))(item)
 
 
@@ -71,7 +71,7 @@ def _single(key: str, how: str | None, value: str, absent: bool) -> Callable[[Ma
 
 @lru_cache(maxsize=256)
 def by_fields(text: str) -> Test:
-    """``spec.nodeName=n1,status.phase!=Running``. Raises ValueError for what is none."""
+    """Compile a field selector such as ``spec.nodeName=n1,status.phase!=Running``. Raise ValueError if invalid."""
     tests = []
     for term in filter(None, text.split(",")):
         found = re.fullmatch(r"([\w.\[\]-]+)(!=|==?)(.*)", term)
@@ -82,10 +82,10 @@ def by_fields(text: str) -> Test:
 
 
 def _field(one: Object, path: list[str]) -> tuple[str, ...]:
-    """The texts that equal it."""
+    """Return the selector values that match the field at ``path``."""
     found: Any = one
     for word in path:
         found = found.get(word) if isinstance(found, dict) else None
-    if found is None:  # Go leaves out empty values
+    if found is None:  # Go omits zero values, so a missing field matches any of them.
         return "", "false", "0"
     return (str(found).lower() if isinstance(found, bool) else str(found),)

@@ -1,8 +1,10 @@
-"""The decisions of ovn-central's start script (start-db.sh), separate from what carries them out.
+"""The logic of ovn-central's start script (start-db.sh), without its side effects.
 
-:func:`start_script` yields requests and gets answers; the caller has the files, servers and time. Addresses are plain
-IPs as in NODE_IPS, ``db`` is ``"nb"`` or ``"sb"``, times are seconds. For a request that is answered "at most N seconds
-later" the caller waits. Sources: dist/images/start-db.sh of kubeovn/kube-ovn; ovn-ctl(8).
+:func:`start_script` yields requests and receives their results. The caller owns the files, servers and clock, and does
+the waiting for requests that have a timeout. Addresses are plain IPs as in NODE_IPS, ``db`` is ``"nb"`` or ``"sb"``,
+and times are in seconds.
+
+Sources: dist/images/start-db.sh in kubeovn/kube-ovn, and ovn-ctl(8).
 """
 
 from __future__ import annotations
@@ -21,7 +23,7 @@ VERSION_COMPATIBILITY = "OVN_VERSION_COMPATIBILITY"
 
 
 class FileKind(Enum):
-    """What lies where the database file should be. GARBAGE is anything whose database name is not the right one."""
+    """The kind of file at the database path. GARBAGE is any file without the expected database name."""
 
     MISSING = "missing"
     GARBAGE = "garbage"
@@ -31,7 +33,7 @@ class FileKind(Enum):
 
 @dataclass(frozen=True, slots=True)
 class Header:
-    """A saved raft header (``.hdr``). An id is unusable when it is empty or all zeros."""
+    """A saved Raft header (``.hdr``). An ID is unusable if it is empty or all zeros."""
 
     cid: str
     sid: str
@@ -39,10 +41,11 @@ class Header:
 
 @dataclass(frozen=True, slots=True)
 class DatabaseFile:
-    """Answer to :class:`FileState`. All but ``kind`` and ``header`` speak of a clustered file.
+    """The result of :class:`FileState`. Except for ``kind`` and ``header``, the fields describe a clustered file.
 
-    ``age`` is seconds since the inode was born (infinite where the file system keeps no birth time). ``healthy`` is
-    what ``ovsdb-tool check-cluster`` says; a file with the note "left" is healthy to it. ``sid`` is "" if unreadable.
+    ``age`` is the seconds since the inode was created, or infinity if the file system has no birth time. ``healthy`` is
+    the result of ``ovsdb-tool check-cluster``, which accepts a file with the note "left". ``sid`` is empty if it is
+    unreadable.
     """
 
     kind: FileKind
@@ -55,7 +58,7 @@ class DatabaseFile:
 
 
 class LeaderAnswer(Enum):
-    """Answer to :class:`Leader`; REFUSED comes at once, TIMEOUT after the request's timeout."""
+    """The result of :class:`Leader`. REFUSED arrives immediately, and TIMEOUT after the request's timeout."""
 
     LEADER = "leader"
     NOT_LEADER = "not leader"
@@ -65,14 +68,17 @@ class LeaderAnswer(Enum):
 
 @dataclass(frozen=True, slots=True)
 class FileState:
-    """Look at the database file and the header. Answer: :class:`DatabaseFile`."""
+    """A request to inspect the database file and saved header. The result is a :class:`DatabaseFile`."""
 
     db: str
 
 
 @dataclass(frozen=True, slots=True)
 class Leader:
-    """Ask the server at ``address`` whether it leads. Answer: :class:`LeaderAnswer`, at most ``timeout`` later."""
+    """A request to check whether the server at ``address`` is the leader.
+
+    The result is a :class:`LeaderAnswer`, within ``timeout`` seconds.
+    """
 
     address: str
     db: str
@@ -81,7 +87,7 @@ class Leader:
 
 @dataclass(frozen=True, slots=True)
 class LiveClusterId:
-    """Ask servers for their cluster id. Answer: the distinct ids found (a tuple; none when nobody answered)."""
+    """A request for the servers' cluster IDs. The result is a tuple of distinct IDs, empty if no server responds."""
 
     db: str
     addresses: tuple[str, ...]
@@ -89,7 +95,7 @@ class LiveClusterId:
 
 @dataclass(frozen=True, slots=True)
 class RemoveFile:
-    """Remove the database file, or the header when ``header``. No answer."""
+    """A request to delete the database file, or the saved header if ``header`` is set. It has no result."""
 
     db: str
     header: bool = False
@@ -97,7 +103,7 @@ class RemoveFile:
 
 @dataclass(frozen=True, slots=True)
 class ArchiveFile:
-    """Move the database file, or the header when ``header``, aside within the directory. No answer."""
+    """A request to rename the database file, or the header if ``header`` is set, as a backup. It has no result."""
 
     db: str
     header: bool = False
@@ -105,30 +111,33 @@ class ArchiveFile:
 
 @dataclass(frozen=True, slots=True)
 class FixCluster:
-    """``ovsdb-tool fix-cluster``. Answer: whether the file is healthy now."""
+    """A request to run ``ovsdb-tool fix-cluster``. The result is whether the file is now healthy."""
 
     db: str
 
 
 @dataclass(frozen=True, slots=True)
 class CreateCluster:
-    """Write a new cluster's first file. Answer: "" or an error text."""
+    """A request to create the first file of a new cluster. The result is an error message, empty on success."""
 
     db: str
 
 
 @dataclass(frozen=True, slots=True)
 class CreateStandalone:
-    """Write an empty standalone database if the file is missing (empty NODE_IPS). Answer: "" or an error text."""
+    """A request to create an empty standalone database if the file is missing, used when NODE_IPS is empty.
+
+    The result is an error message, empty on success.
+    """
 
     db: str
 
 
 @dataclass(frozen=True, slots=True)
 class JoinCluster:
-    """Write a joining file, replacing what is there. ``sid`` keeps an old server id. Answer: "" or an error text.
+    """A request to replace the database file with a joining file. ``sid`` preserves an existing server ID.
 
-    ``ovsdb-tool`` refuses a remote that is the local address.
+    The result is an error message, empty on success. ``ovsdb-tool`` rejects the local address as a remote.
     """
 
     db: str
@@ -139,7 +148,10 @@ class JoinCluster:
 
 @dataclass(frozen=True, slots=True)
 class Rejoin:
-    """Write a file from the header: its cluster id, its server id, ``remotes``. Answer: "" or an error text."""
+    """A request to create a file from ``remotes`` and the cluster and server IDs in the saved header.
+
+    The result is an error message, empty on success.
+    """
 
     db: str
     remotes: tuple[str, ...]
@@ -147,14 +159,20 @@ class Rejoin:
 
 @dataclass(frozen=True, slots=True)
 class ConvertStandalone:
-    """Make a standalone file a new cluster (keeping a backup). Answer: "" or an error text."""
+    """A request to back up a standalone database and convert it to a new cluster.
+
+    The result is an error message, empty on success.
+    """
 
     db: str
 
 
 @dataclass(frozen=True, slots=True)
 class StartServer:
-    """Start ovsdb-server. ``bootstrap``: started without a remote. Answer: "" or the text with which it refused."""
+    """A request to start ovsdb-server. ``bootstrap`` means that it starts without a remote.
+
+    The result is the server's error message, empty on success.
+    """
 
     db: str
     bootstrap: bool = False
@@ -162,7 +180,7 @@ class StartServer:
 
 @dataclass(frozen=True, slots=True)
 class AwaitConnected:
-    """Wait until the local server says connected. Answer: bool, at most ``timeout`` later."""
+    """A request to wait up to ``timeout`` seconds for the local server to connect. The result is whether it did."""
 
     db: str
     timeout: float = CONNECT_TIMEOUT
@@ -170,7 +188,10 @@ class AwaitConnected:
 
 @dataclass(frozen=True, slots=True)
 class WriteGlobal:
-    """``ovn-nbctl set NB_Global``: no timeout. Answer (anything) once a write to nb and sb has succeeded."""
+    """A request to run ``ovn-nbctl set NB_Global``, with no timeout.
+
+    It completes once a write to nb and sb has succeeded. The result is ignored.
+    """
 
 
 @dataclass(frozen=True, slots=True)
@@ -187,14 +208,14 @@ class SetVersionCompatibility:
 
 @dataclass(frozen=True, slots=True)
 class StartNorthd:
-    """Start ovn-northd with connections to ``addresses`` (empty: the local sockets). No answer needed."""
+    """A request to start ovn-northd for ``addresses``, or for the local sockets if empty. The result is ignored."""
 
     addresses: tuple[str, ...]
 
 
 @dataclass(frozen=True, slots=True)
 class StopAll:
-    """``ovn-ctl stop_northd``: stop northd and both servers. No answer needed."""
+    """A request to stop northd and both servers with ``ovn-ctl stop_northd``. The result is ignored."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -209,7 +230,7 @@ class Sleep:
 
 @dataclass(frozen=True, slots=True)
 class Serve:
-    """The leader checker runs in the foreground. Answer only if it ends; then the script ends too."""
+    """A request to run the leader checker in the foreground. It completes, ending the script, if the checker exits."""
 
 
 Request: TypeAlias = (
@@ -243,13 +264,14 @@ BOTH = ("nb", "sb")
 
 
 class _Exit(Exception):
-    """The script's ``exit``, whatever the code: the EXIT trap makes it 0."""
+    """The script's ``exit``. It carries no code, because the EXIT trap always changes the code to 0."""
 
 
 def start_script(env: Mapping[str, str], profile: KubeOvnProfile) -> Script:
-    """The script of ``profile`` with ``env`` (NODE_IPS, and POD_IP or DB_CLUSTER_ADDR). Returns the exit code: 0.
+    """Run the start script of ``profile`` as a generator, and return its exit code, which is always 0.
 
-    It ends by itself only when it has nothing to serve or the leader checker ended; what it started is stopped then.
+    ``env`` must have NODE_IPS, and POD_IP or DB_CLUSTER_ADDR. The script exits only if startup fails or the leader
+    checker exits. It then stops everything that it started.
     """
     node_ips = env.get("NODE_IPS", "")
     own = env.get("DB_CLUSTER_ADDR") or env.get("POD_IP", "")
@@ -259,7 +281,7 @@ def start_script(env: Mapping[str, str], profile: KubeOvnProfile) -> Script:
         if node_ips:
             yield from _clustered(node_ips, own, profile, env)
         else:
-            # Empty NODE_IPS: serve whatever file is there, without raft if there is none.
+            # With an empty NODE_IPS, serve the existing file, or create a standalone database if there is none.
             for db in BOTH:
                 yield CreateStandalone(db)
                 yield StartServer(db)
@@ -272,7 +294,7 @@ def start_script(env: Mapping[str, str], profile: KubeOvnProfile) -> Script:
 
 
 def in_node_ips(node_ips: str, own: str, *, exact: bool) -> bool:
-    """The gate. Blanks around an item spoil the exact match; a substring is enough for the inexact one."""
+    """Return whether ``own`` is in NODE_IPS. An exact match is sensitive to spaces. Otherwise a substring suffices."""
     return own in node_ips.split(",") if exact else own in node_ips
 
 
@@ -301,7 +323,7 @@ def _clustered(
 
 
 def _find_leader(db: str, peers: tuple[str, ...]) -> Generator[Request, Any, str | None]:
-    """The first address whose server says that it leads."""
+    """Return the first address whose server reports being the leader, or None."""
     for address in peers:
         if (yield Leader(address, db)) is LeaderAnswer.LEADER:
             return address
@@ -311,9 +333,9 @@ def _find_leader(db: str, peers: tuple[str, ...]) -> Generator[Request, Any, str
 def _start_all(
     remotes: Mapping[str, str | None], peers: tuple[str, ...], compatibility: str
 ) -> Generator[Request, Any, None]:
-    """Start both servers and northd, as ovn-ctl does. A server that failed to start ends the script afterwards.
+    """Start both servers and northd as ovn-ctl does, then exit if either server failed to start.
 
-    If ``compatibility`` is not empty, the script exits before it starts northd unless one of ``peers`` leads nb.
+    If ``compatibility`` is not empty and the nb leader is not among ``peers``, exit before starting northd.
     """
     failed = False
     for db in BOTH:
@@ -339,7 +361,7 @@ def _start_all(
 
 
 def _prepare(db: str, remote: str | None) -> Generator[Request, Any, str]:
-    """ovs-lib's create_cluster or join_cluster: only a missing or a standalone file is touched."""
+    """Run ovs-lib's create_cluster or join_cluster, which leave a clustered file unchanged. Return any error."""
     state: DatabaseFile = yield FileState(db)
     if state.kind is FileKind.CLUSTERED:
         return ""
@@ -352,7 +374,7 @@ def _prepare(db: str, remote: str | None) -> Generator[Request, Any, str]:
     return joined
 
 
-# -- pre_start: what happens to a lost or bad file before anything is started ---------------------------------------
+# -- pre_start: handle a missing or damaged file before any server starts -------------------------------------------
 
 
 def _pre_start(db: str, others: tuple[str, ...], profile: KubeOvnProfile) -> Generator[Request, Any, None]:
@@ -375,8 +397,10 @@ def _pre_start(db: str, others: tuple[str, ...], profile: KubeOvnProfile) -> Gen
 
 
 def _purge(db: str, state: DatabaseFile, profile: KubeOvnProfile) -> Generator[Request, Any, None]:
-    """Remove a file that has not joined within the release's time limit. Older scripts keep the header, and with it the
-    old server id."""
+    """Remove a file that has not joined within the release's time limit.
+
+    Older scripts keep the saved header, so the old server ID is reused.
+    """
     if profile.purge_unjoined is None or state.age < profile.purge_unjoined:
         return
     if profile.generation is not ScriptGeneration.LIVE_CID:
@@ -392,7 +416,7 @@ def _purge(db: str, state: DatabaseFile, profile: KubeOvnProfile) -> Generator[R
 def _repair(
     db: str, state: DatabaseFile, others: tuple[str, ...], profile: KubeOvnProfile
 ) -> Generator[Request, Any, None]:
-    """check-cluster failed: repair the file, or make a new one under the old server id."""
+    """Repair a file that failed check-cluster, or replace it with a joining file that has the same server ID."""
     if profile.fix_cluster and (yield FixCluster(db)):
         return
     if profile.generation is ScriptGeneration.HEADER and state.header is not None:
@@ -422,7 +446,7 @@ def _repair(
 def _from_header(
     db: str, header: Header, others: tuple[str, ...], profile: KubeOvnProfile
 ) -> Generator[Request, Any, None]:
-    """The file is missing and a saved header is there."""
+    """Try to re-create a missing database file from the saved header."""
     if profile.generation is ScriptGeneration.HEADER:
         error: str = yield Rejoin(db, others)
         if error:
@@ -447,7 +471,7 @@ def _from_header(
 
 
 def _live_cluster_id(db: str, others: tuple[str, ...]) -> Generator[Request, Any, str | None]:
-    """Seven tries, ten seconds apart. Two different ids end the script."""
+    """Query the peers for the cluster ID up to seven times, ten seconds apart. Exit if their IDs conflict."""
     for attempt in range(LOOKUP_ATTEMPTS):
         if attempt:
             yield Sleep(LOOKUP_PAUSE)
@@ -461,14 +485,15 @@ def _live_cluster_id(db: str, others: tuple[str, ...]) -> Generator[Request, Any
 
 
 def usable(identity: str) -> bool:
-    """Whether an id is there and not all zeros."""
+    """Return whether an ID is neither empty nor all zeros."""
     return bool(identity.strip("0-"))
 
 
 class ScriptRunner:
-    """Drive a script: ``perform(request, answer)`` does one thing and answers now or later, ``exited`` gets the code.
+    """A driver that runs a start script.
 
-    Sleeping is done here; everything else, :class:`Print` and :class:`Serve` included, goes to ``perform``. ``exited``
+    ``perform(request, answer)`` executes one request and calls ``answer``, synchronously or later. It receives every
+    request except :class:`Sleep`, including :class:`Print` and :class:`Serve`. ``exited`` receives the exit code, and
     is never called from within the constructor.
     """
 
@@ -493,14 +518,14 @@ class ScriptRunner:
         return self._script is not None
 
     def stop(self) -> None:
-        """The script was killed: ignore late answers, and do not call ``exited``."""
+        """Kill the script. Late results are ignored, and ``exited`` is not called."""
         self._script = None
         if self._timer is not None:
             self._timer.cancel()
             self._timer = None
 
     def _advance(self) -> None:
-        """Go on as long as answers are there, in a loop, as an answer may come within ``perform``."""
+        """Run the script while results are available. A loop avoids recursion when ``perform`` is synchronous."""
         if self._advancing:
             return
         self._advancing = True
@@ -542,9 +567,10 @@ class HealthFacts:
 
 
 def central_healthy(statuses: Mapping[str, HealthFacts | None], profile: KubeOvnProfile) -> bool:
-    """Whether the probe succeeds, given ``nb`` and ``sb``; None stands for an error (``unknown cluster``, no process).
+    """Return whether the health probe passes, given the statuses of ``nb`` and ``sb``.
 
-    A server that still joins passes except on the development branch: a Ready pod need not be a member.
+    A status of None represents an error, such as ``unknown cluster`` or a missing process. Before Kube-OVN 1.17 (the
+    development branch), a joining server passes, so a Ready pod is not necessarily a member.
     """
     return all(_server_healthy(statuses.get(db), profile) for db in ("nb", "sb"))
 

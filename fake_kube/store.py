@@ -1,7 +1,7 @@
-"""The objects of the modelled API server: Kubernetes' own JSON, each with its version.
+"""The object store of the simulated API server, which holds Kubernetes JSON objects with resource versions.
 
-An object is a value: nobody changes it. A change puts another object in its place, which shares all parts that stay as
-they are. So whatever is made of an object (a view, a line of a table) holds as long as the object is the same one.
+Objects are immutable. An update stores a new object that shares its unchanged subtrees with the old one. Anything
+derived from an object, such as a view or table row, can therefore be cached by object identity.
 """
 
 from __future__ import annotations
@@ -19,16 +19,16 @@ from fake_kube.resources import RESOURCES, Resource
 Objects: TypeAlias = list[Object]
 
 REMEMBERED = 5000
-"""So many changes can be watched from before; a client that comes later lists anew (410 Gone)."""
+"""The number of changes retained for watches. A client that is further behind gets 410 Gone and must relist."""
 
 GRACE = 30
-"""Seconds that a pod has to end, if nobody says."""
+"""The default termination grace period of a pod, in seconds."""
 
 OWN = ("creationTimestamp", "deletionGracePeriodSeconds", "deletionTimestamp", "generation", "managedFields")
-"""Fields of the metadata that only the API server writes, besides the name, the namespace and the ids."""
+"""The metadata fields that only the API server writes, apart from name, namespace, UID and resource version."""
 
 OWN_NOTHING = ("Endpoints", "EndpointSlice", "Event", "Lease", "Pod")
-"""Kinds for which nobody has to look for what their objects own."""
+"""The kinds that are assumed to own nothing, so deletion skips the search for dependents."""
 
 NO_GENERATION = ("Lease", "Namespace", "PersistentVolume", "PersistentVolumeClaim", "ResourceQuota", "Service")
 
@@ -36,22 +36,24 @@ CONDITIONS = (
     *("Available", "Complete", "ContainersReady", "DiskPressure", "Established", "Initialized", "MemoryPressure"),
     *("NamesAccepted", "PIDPressure", "PodScheduled", "Progressing", "Ready"),
 )
-"""The types of conditions that the model writes."""
+"""The condition types that the model's own controllers write."""
 
 POLICIES = {"Background": "", "Foreground": "foregroundDeletion", "Orphan": "orphan"}
-"""How an object is deleted -> the finalizer that it has meanwhile (Kubernetes' docs, "Garbage Collection")."""
+"""The finalizer used by each deletion propagation policy (Kubernetes documentation, "Garbage Collection")."""
 
 Key = tuple[str, str, str]
-"""Kind, namespace, name."""
+"""An object's kind, namespace and name."""
 
 Check = Callable[[Object | None, Object], Object]
-"""What the API server checks and fills in when a client writes an object of some kind: (the object as it was, None for
-a new one; the object as the client wants it) -> the object that is kept. Raises :class:`fake_kube.api_errors.Refusal`,
-or what Python raises for a field that is missing or of another type."""
+"""A function that validates a client's write and applies defaults.
+
+It takes the old object (None on creation) and the requested object, and returns the object to store. It raises
+:class:`fake_kube.api_errors.Refusal`, or a built-in exception if a field is missing or has the wrong type.
+"""
 
 
 class Change(NamedTuple):
-    """``kind`` is ADDED, MODIFIED or DELETED; ``before`` the object as it was until then."""
+    """A watch event. ``kind`` is ADDED, MODIFIED or DELETED, and ``before`` is the previous object."""
 
     version: int
     kind: str
@@ -68,10 +70,13 @@ def key_of(item: Object) -> Key:
 
 
 class Store:
-    """``version`` grows with each change. ``log`` has the last changes, and ``watchers`` are called with each at once.
+    """All API objects and their recent changes.
 
-    ``checks`` are by kind. Objects of other kinds are kept as they are written, and nothing acts on them. Methods raise
-    :class:`fake_kube.api_errors.Refusal`. ``namespace`` is "" for objects that are in none.
+    Each change increments ``version``, is appended to ``log`` and is passed synchronously to ``watchers``. ``checks``
+    holds the validation function for each kind. Objects of other kinds are stored as written, and no controller acts on
+    them.
+
+    Methods raise :class:`fake_kube.api_errors.Refusal`. ``namespace`` is empty for cluster-scoped objects.
     """
 
     def __init__(self, now: Callable[[], float]) -> None:
@@ -83,10 +88,10 @@ class Store:
         self.resources = {one.kind: one for one in RESOURCES}
         self._kept: dict[str, dict[tuple[str, str], Object]] = {kind: {} for kind in self.resources}
         self._waiting: dict[Key, Objects] = {}
-        """Objects that are being deleted, and those that have to go before each."""
+        """The terminating objects, each with the objects that must be deleted before it."""
 
     def add(self, resource: Resource) -> None:
-        """Keep objects of that kind, too."""
+        """Register a resource so that its objects can be stored."""
         self.resources[resource.kind] = resource
         self._kept.setdefault(resource.kind, {})
 
@@ -102,7 +107,10 @@ class Store:
         return found
 
     def list(self, kind: str, namespace: str = "", labels: str = "", fields: str = "") -> Objects:
-        """In order of creation; of all namespaces if none is named. ``labels``, ``fields``: kubectl's selectors."""
+        """Return the objects that match the label and field selectors, in creation order.
+
+        An empty ``namespace`` means all namespaces.
+        """
         kept = self._kept[kind]
         found = [one for key, one in kept.items() if key[0] == namespace] if namespace else [*kept.values()]
         for text, read in ((labels, selectors.by_labels), (fields, selectors.by_fields)):
@@ -111,7 +119,7 @@ class Store:
         return found
 
     def since(self, version: int) -> Changes:
-        """The changes after ``version``, as far as they are remembered."""
+        """Return the changes after ``version`` that are still in the log."""
         found = []
         for change in reversed(self.log):
             if change.version <= version:
@@ -119,10 +127,10 @@ class Store:
             found.append(change)
         return found[::-1]
 
-    # -- what controllers write -----------------------------------------------------------------------------------
+    # -- controller writes ----------------------------------------------------------------------------------------
 
     def put(self, item: Object) -> Object:
-        """Keep a new object, or another form of one; with its version."""
+        """Store a new or updated object without validation, and return it with its new resource version."""
         meta = item["metadata"]
         kept, key = self._kept[item["kind"]], (meta.get("namespace", ""), meta["name"])
         before = kept.get(key)
@@ -135,7 +143,10 @@ class Store:
         return item
 
     def remove(self, item: Object) -> None:
-        """The object is gone, and what it alone has owned goes, too. With a definition go all objects of its kind."""
+        """Remove an object and delete the dependents that have no other owner.
+
+        Removing a CustomResourceDefinition also removes all objects of its kind.
+        """
         if item["kind"] == resources.DEFINITIONS.kind:
             made = resources.defined(item).kind
             for one in [*self._kept[made].values()]:
@@ -155,7 +166,7 @@ class Store:
         self._finish()
 
     def _finish(self) -> None:
-        """Let the objects go that have waited for others."""
+        """Finish deleting the objects whose dependents are all gone."""
         for key, others in [*self._waiting.items()]:
             if key in self._waiting and not any(self.find(*key_of(one)) for one in others if one["kind"] in self._kept):
                 del self._waiting[key]
@@ -176,7 +187,7 @@ class Store:
         return [one for one in every if any(other["uid"] == owner for other in one["metadata"]["ownerReferences"])]
 
     def collect(self, item: Object) -> None:
-        """Delete ``item`` if it names owners, and none of them is there."""
+        """Garbage-collect ``item`` if it has owner references and none of its owners exists."""
         kind, namespace, name = key_of(item)
         owners = item["metadata"].get("ownerReferences")
         for one in owners or ():
@@ -192,7 +203,7 @@ class Store:
         for watcher in self.watchers:
             watcher(change)
 
-    # -- what clients write ---------------------------------------------------------------------------------------
+    # -- client writes --------------------------------------------------------------------------------------------
 
     def create(
         self,
@@ -204,7 +215,7 @@ class Store:
         dry: bool = False,
         applied: Object | None = None,
     ) -> Object:
-        """``applied`` is what a server-side apply has asked for."""
+        """Validate and create an object. For a server-side apply, ``applied`` is the apply configuration."""
         resource = self.resources[kind]
         meta = {key: value for key, value in (item.get("metadata") or {}).items() if key not in OWN}
         if not meta.get("name") and meta.get("generateName"):
@@ -229,7 +240,7 @@ class Store:
         return self.put(self._managed(new, manager, {}, applied))
 
     def _defined(self, old: Object | None, new: Object) -> Object:
-        """A CustomResourceDefinition as a client has written it. It is in force at once."""
+        """Validate a CustomResourceDefinition written by a client. A new one is established immediately."""
         resource = resources.defined(new)
         if old is not None:
             if resource.kind != resources.defined(old).kind:
@@ -259,7 +270,7 @@ class Store:
         manager: str = "",
         dry: bool = False,
     ) -> Object:
-        """``how`` is the patch's content type: :data:`fake_kube.patches.STRATEGIC` or ``MERGE``."""
+        """Patch an object. ``how`` is the content type: :data:`fake_kube.patches.STRATEGIC` or ``MERGE``."""
         old = self.get(kind, namespace, name)
         try:
             new = patches.KINDS[how](old, patch)
@@ -279,8 +290,11 @@ class Store:
         dry: bool = False,
         applied: Object | None = None,
     ) -> Object:
-        """Put ``item``, or only its ``status``, in the object's place. If it has a version, that must be the
-        object's. ``applied`` is what a server-side apply has asked for."""
+        """Replace an object with ``item``, or replace only its status if ``status`` is set.
+
+        If ``item`` has a resource version, it must match the stored one. For a server-side apply, ``applied`` is the
+        apply configuration.
+        """
         resource, old = self.resources[kind], self.get(kind, namespace, name)
         meta, kept = item.get("metadata"), old["metadata"]
         if not isinstance(meta, dict):
@@ -305,7 +319,7 @@ class Store:
             return old if new == old else new
         if "generation" in kept:
             if new.get("spec") == old.get("spec"):
-                new |= {"spec": old["spec"]} if "spec" in old else {}  # still the same one for all that have read it
+                new |= {"spec": old["spec"]} if "spec" in old else {}  # Keep its identity for readers' caches.
             else:
                 new["metadata"]["generation"] += 1
         is_due = kept.get("deletionGracePeriodSeconds") == 0 and key_of(old) not in self._waiting
@@ -315,8 +329,11 @@ class Store:
         return self.put(self._managed(new, manager, old, applied))
 
     def _reported(self, old: Object, status: Object) -> Object:
-        """The status after a client has written it. What a kubelet or controller of the model has written stays, as it
-        would write it again at once; clients may add to it."""
+        """Return the status that results from a client's write.
+
+        Clients can add fields and conditions, but cannot overwrite those of the model's kubelets and controllers, which
+        would immediately restore them.
+        """
         if old["kind"] not in self.checks:
             return status
         before = old["status"].get("conditions", ())
@@ -339,7 +356,7 @@ class Store:
             raise answers.invalid(resource, name, why) from None
 
     def _managed(self, item: Object, manager: str, old: Object, applied: Object | None) -> Object:
-        """The object says who has changed it, when last, and who owns which fields."""
+        """Return ``item`` with ``managedFields`` updated for this write: its manager, time and owned fields."""
         operation, name = "Update" if applied is None else "Apply", manager or "unknown"
         new = ownership.changed(old, item)
         own, kept = new if applied is None else frozenset(ownership.fields(applied)), []
@@ -365,9 +382,11 @@ class Store:
         dry: bool = False,
         policy: str = "Background",
     ) -> Object:
-        """The object as it was, or as it is while it goes: a pod until its kubelet has stopped it, a namespace until it
-        is empty, and each object until it has no finalizers. ``uid``: of the object that is meant. ``policy``: one of
-        :data:`POLICIES`."""
+        """Delete an object, and return its last state or its terminating state.
+
+        A pod remains until its kubelet has stopped it, a namespace until it is empty, and any object until it has no
+        finalizers. ``uid`` is an optional precondition, and ``policy`` is a key of :data:`POLICIES`.
+        """
         old = self.get(kind, namespace, name)
         meta = old["metadata"]
         if uid and uid != meta["uid"]:
@@ -393,7 +412,7 @@ class Store:
         return self.put({**old, "metadata": meta | going})
 
     def _after(self, item: Object, others: Objects) -> Object:
-        """Delete ``others``; ``item`` goes when they and what they own have gone."""
+        """Delete ``others``, and finish deleting ``item`` once they and their dependents are gone."""
         item = self.put(item)
         owners = [one["metadata"]["uid"] for one in others if one["kind"] not in OWN_NOTHING]
         self._waiting[key_of(item)] = [*others, *(one for owner in owners for one in self._owned(owner))]

@@ -1,4 +1,4 @@
-"""Deployments, DaemonSets and their pod templates: what the API server fills in, and what controllers read."""
+"""Validate and default the specs of Deployments and DaemonSets, and parse their pod templates."""
 
 from __future__ import annotations
 
@@ -10,14 +10,16 @@ from fake_kube.objects import HASH_LABEL, Object, ProbeSpec, Selector, Template,
 
 
 def checked(old: Object | None, spec: Object, how: str, limits: Object) -> Object:
-    """The spec of a workload as a client has written it, with what the API server fills in: its strategy, which stands
-    below ``how``, with the usual ``limits``. Raises ValueError."""
+    """Validate a workload's spec and return it with a default update strategy. Raise ValueError if it is invalid.
+
+    ``how`` is the name of the strategy field, and ``limits`` holds the defaults for a rolling update.
+    """
     for field in ("replicas", "minReadySeconds"):
         value = spec.get(field, 0)
         if not isinstance(value, int | float) or isinstance(value, bool) or value < 0:
             raise ValueError(f"spec.{field}: Invalid value: {value!r}: must be greater than or equal to 0")
     if old is None or spec["template"] is not old["spec"]["template"]:
-        read(spec["template"])  # raises if it can't be read
+        read(spec["template"])  # This raises if the template is malformed.
     if not selectors.chooses(spec.get("selector") or None, spec["template"]):
         labels = json.dumps(spec["template"]["metadata"].get("labels"), separators=(",", ":"))
         why = "`selector` does not match template `labels`"
@@ -34,16 +36,16 @@ def checked(old: Object | None, spec: Object, how: str, limits: Object) -> Objec
 
 
 def condition(before: Object, kind: str, status: str, at: str, reason: str, message: str) -> Object:
-    """A condition of an object whose status was ``before``. Its time is that of its last change."""
+    """Build a status condition. Keep its transition time from the status ``before`` if its value is unchanged."""
     old = next((one for one in before.get("conditions", ()) if one["type"] == kind), None)
     since = old["lastTransitionTime"] if old is not None and old["status"] == status else at
     return {"type": kind, "status": status, "lastTransitionTime": since, "reason": reason, "message": message}
 
 
 def read(written: Object, first: Template | None = None) -> Template:
-    """A pod template as somebody has written it; ``first`` is the one that its workload began with.
+    """Parse a pod template. ``first`` is the template that its workload was created with.
 
-    What the model does not go by (an image, an annotation, limits) makes another template all the same.
+    Changes to fields that the model ignores, such as images, annotations and limits, still change the digest.
     """
     labels, spec = written["metadata"].get("labels") or {}, written["spec"]
     main = spec["containers"][0]
@@ -63,7 +65,7 @@ def read(written: Object, first: Template | None = None) -> Template:
 
 
 def _rest(written: Object) -> Object:
-    """All but the main container's own variables, and what says nothing."""
+    """Return the template without the main container's literal variables, the hash label and empty metadata."""
     meta = {name: value for name, value in written["metadata"].items() if value and name != "creationTimestamp"}
     meta["labels"] = {key: value for key, value in meta.get("labels", {}).items() if key != HASH_LABEL}
     main, *others = written["spec"]["containers"]
@@ -77,7 +79,7 @@ def _required(spec: Object, kind: str) -> Any:
 
 
 def _selector(spec: Object) -> Selector:
-    """A node must match all terms; of several alternative ones of an affinity the first counts here."""
+    """Combine the nodeSelector and required node affinity. Only the first ``nodeSelectorTerms`` entry is used."""
     terms = [(key, (str(value),)) for key, value in (spec.get("nodeSelector") or {}).items()]
     alternatives = (_required(spec, "nodeAffinity") or {}).get("nodeSelectorTerms") or []
     for one in alternatives[0].get("matchExpressions") or [] if alternatives else []:

@@ -1,4 +1,4 @@
-"""Time in the modelled cluster: timers, queues of work, and how long things take."""
+"""Timers, work queues and measured delays for the simulated cluster."""
 
 from __future__ import annotations
 
@@ -51,7 +51,7 @@ class Timers:
 
 
 class WorkQueue:
-    """A controller's queue: one pending ``sync(key)`` a key, at the soonest time that was asked for."""
+    """A controller's work queue. Each key has at most one pending ``sync(key)``, at the earliest requested time."""
 
     __slots__ = ("_clock", "_pending", "_sync", "_timers")
 
@@ -79,55 +79,58 @@ class WorkQueue:
 
 DELAYS = MappingProxyType(
     {
-        # old ReplicaSet shrinks 70-100 ms after the command; the next kill comes 10-40 ms after Ready
+        # The old ReplicaSet scales down 70-100 ms after the command. The next pod is killed 10-40 ms after Ready.
         "deployment sees spec": (0.08, 0.07, 0.1),
         "deployment sees pods": (0.01,),
         "replicaset sees change": (0.01, 0.02),
-        # 15 ms after the returned node's pod is Ready; three deletes within 0.5 s
+        # The controller acts 15 ms after a recovered node's pod is Ready. Three deletions took under 0.5 s.
         "daemonset sees change": (0.015, 0.08),
-        # bound in less than a second; after a failure the scheduler's back-off of up to 6 s
+        # Binding takes less than a second. After a failed attempt, the scheduler backs off for up to 6 s.
         "scheduler binds": (0.1, 0.5),
         "scheduler retries after label": (0.12,),
         "scheduler retries after removal": (0.1, 1.0, 2.5, 4.0, 6.0),
-        # from 1.27 on, after the old pod has ended: 0.3 s on kind (1.34.3), 0.02-0.17 s without kubelets (1.34.0)
+        # Since 1.27, from the old pod's exit: 0.3 s on kind (1.34.3), and 0.02-0.17 s without kubelets (1.34.0).
         "scheduler binds successor": (0.3, 0.06),
-        # container up 0.5-2 s after it was bound
+        # The container starts 0.5-2 s after the pod is bound.
         "container starts": (1.0, 0.5, 2.0),
-        # dead 0.2-1.3 s after the delete, object gone after 8.3 s (median), 13 s (90 %), 23-65 s (8 of 105)
+        # The process exits 0.2-1.3 s after the deletion. The object is removed after 8.3 s (median) or 13 s (90th
+        # percentile). It took 23-65 s in 8 of 105 samples.
         "process dies": (0.5, 0.2, 0.9, 1.3),
         "object goes": (
             *(8.3, 2.8, 3.6, 4.5, 5.4, 6.2, 7.0, 7.8, 8.9, 9.8, 10.7, 11.6, 12.4, 13.0),
             *(15.0, 23.0, 65.0),
         ),
-        # share of a probe's period until the first probe
+        # The delay before the first probe, as a fraction of the probe period.
         "first probe": (0.5, 0.03, 0.2, 0.35, 0.65, 0.8, 0.97),
-        # new container 0.4 s after a liveness kill; first self-made exit restarted after 1 s; later ones when the
-        # kubelet looks again, every 10-15 s
+        # A container restarts 0.4 s after a liveness kill, and 1 s after it first exits on its own. Later restarts wait
+        # for the kubelet's next sync, which runs every 10-15 s.
         "restart after liveness": (0.4,),
         "restart after exit": (1.0,),
         "kubelet looks again": (7.0, 0.5, 3.0, 10.0, 14.9),
-        # admission 6 s after a kubelet restart, the refused pod is Failed 3 s later
+        # Admission runs 6 s after a kubelet restart, and a rejected pod is Failed 3 s later.
         "kubelet restarts": (6.0,),
         "refused pod fails": (3.0,),
-        # NotReady 31-39 s after the last heartbeat could have come; back: kubelet at 12 s, Ready at 21.5 s
+        # A node is NotReady 31-39 s after its last possible heartbeat. After power-on, the kubelet starts at 12 s and
+        # the node is Ready at 21.5 s.
         "node declared lost": (37.0, 31.0, 39.1),
         "kubelet boots": (12.0,),
         "node ready after boot": (9.5,),
         "terminating object goes after boot": (10.5,),
         "node ready after freeze": (1.0,),
-        # Kubernetes' default: a pod that does not tolerate the unreachable taint
+        # The Kubernetes default for evicting a pod that does not tolerate the unreachable taint.
         "eviction": (300.0,),
-        # pod garbage collection of a deleted node: 40 s quarantine, then the next 20 s round
+        # Garbage collection of a deleted node's pods waits for a 40 s quarantine, then for the next 20 s cycle.
         "orphan collected": (50.0, 40.0, 60.0),
     }
 )
-"""Seconds that things take: measured values, the first of each row being the usual one.
+"""Measured delays in seconds. The first value in each row is the typical one.
 
-A row's values are drawn by a named choice, so that a schedule decides them; they come from a kind cluster of Kubernetes
-1.20.2 with two cores, unless a row names another release (docs/facts.md)."""
+A named choice selects the value, so the schedule determines it. Unless a row names another release, the values come
+from a kind cluster with Kubernetes 1.20.2 and two cores (docs/facts.md).
+"""
 
 
 def draw(choices: Choices, name: str) -> float:
-    """A value of the row called ``name``; rows with one value take no choice."""
+    """Choose a delay from the row ``name``. A row with one value does not consume a choice."""
     row = DELAYS[name]
     return row[0] if len(row) == 1 else row[choices.choose(f"kube: {name}", len(row))]
