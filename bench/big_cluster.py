@@ -1,7 +1,10 @@
-"""Requests and bytes that a replacement asks of the API server, by the executor for real clusters on a simulated one:
-``python bench/big_cluster.py [--nodes 2000] [--dead]``, in the root and with the Python of the checkout to measure.
+"""Measure the API requests and response bytes of a replacement in a large cluster.
 
-The lab's objects are smaller than real ones. ovs-ovn restarts on one node in twenty at a time."""
+Run ``python bench/big_cluster.py [--nodes 2000] [--dead]`` from the root of the checkout to measure, with that
+checkout's Python. The benchmark uses the executor for real clusters against a simulated cluster.
+
+The simulated objects are smaller than real ones. ovs-ovn restarts on 5% of the nodes at a time.
+"""
 
 from __future__ import annotations
 

@@ -1,10 +1,11 @@
-"""Compile the simulator with mypyc: ``python bench/compile.py DIRECTORY``. Needs a C compiler, setuptools and mypy.
+"""Compile the simulator with mypyc: ``python bench/compile.py DIRECTORY``. Requires a C compiler, setuptools and mypy.
 
-The same sources become C extensions below DIRECTORY; nothing in the checkout changes. They are told what mypy has
-checked, that constants and frozen objects stay as they are, so that nothing has to look again at run time. ``rehearse``
-and ``gate`` use those in .make/compiled by themselves; other programs have DIRECTORY first in PYTHONPATH.
-They leave the same traces and come to the same ends (tests/unit/test_compiled.py). Takes some minutes, and no time
-where DIRECTORY has been made of the same sources.
+The C extensions are built under DIRECTORY, and the checkout is not modified. mypy has already checked that constants
+and frozen objects never change, so the compiled code omits the corresponding run-time checks.
+
+``rehearse`` and ``gate`` use the build in .make/compiled automatically. For other programs, put DIRECTORY first in
+PYTHONPATH. The compiled modules produce the same traces and results (tests/unit/test_compiled.py). The build takes a
+few minutes, and is skipped if DIRECTORY is up to date.
 """
 
 from __future__ import annotations
@@ -30,18 +31,20 @@ HOT = {
     "harness/rehearsal": "faults/partial_heal single_run step_contracts timeline verdict",
     "harness/runner": "runner",
 }
-"""Modules in which rehearsals spend their time, by directory. mypyc needs all classes with a common base here, or
-none: those of :mod:`harness.runner.executor_wrapper` are left to Python."""
+"""The modules in which rehearsals spend most of their time, by directory.
+
+mypyc must compile either all or none of the classes with a common base. The classes of
+:mod:`harness.runner.executor_wrapper` are therefore not compiled.
+"""
 PLAIN = (
     "**/__init__.py",
-    "fake_raft/file*.py",  # a subclass of str
+    "fake_raft/file*.py",  # These define a subclass of str.
 )
 """Modules that mypyc can't compile."""
 FEW_SEGMENTS = "-Wl,-z,noseparate-code -Wl,-z,norelro"
 """Linker options for fewer segments: each module is a shared library."""
 WITHIN = "-fvisibility=hidden -fno-semantic-interposition -fno-plt"
-"""Compiler options: functions of a module call each other directly, because other modules use them through Python
-only."""
+"""Compiler options for direct calls within a module. Other modules call its functions only through Python."""
 CONSTANT = re.compile(r"^([A-Z][A-Z0-9_]+)(?:: (.+?))? = ", re.MULTILINE)
 FROZEN = re.compile(r"^(@dataclass\(.*)frozen=True", re.MULTILINE)
 SETUP = """
@@ -57,28 +60,29 @@ with ParallelCompile():  # nearly all of the C is one extension's, whose files s
 
 
 def stale(target: Path) -> bool:
-    """Whether ``target`` must be built: it is missing, incomplete, from other sources, or from another version of this
-    script."""
+    """Return whether ``target`` is missing, incomplete, or built from other sources or another version of this file."""
     return not is_fresh(target) or (target / COMPLETE).read_bytes() != Path(__file__).read_bytes()
 
 
 def _sources(target: Path) -> list[str]:
-    """Paths of the compiled sources below ``target``."""
+    """Return the paths of the sources to compile, relative to ``target``."""
     plain = {path for pattern in PLAIN for path in target.glob(pattern)}
     found = (target.glob(f"{where}/{name}.py") for where, names in HOT.items() for name in names.split())
     return [str(path.relative_to(target)) for paths in found for path in sorted(paths) if path not in plain]
 
 
 def settled(source: str) -> str:
-    """``source`` with hints for the compiler and unchanged line numbers: constants become final, and dataclasses are
-    not frozen, which would cost a call for each field."""
+    """Add compiler hints to ``source`` without changing its line numbers.
+
+    Constants become Final. Dataclasses are no longer frozen, because freezing costs one call per field.
+    """
     source = CONSTANT.sub(lambda found: f"{found[1]}: Final{f'[{found[2]}]' if found[2] else ''} = ", source)
     source = FROZEN.sub(r"\1unsafe_hash=True", source)
     return source.replace("import annotations\n", "import annotations; from typing import Final\n", 1)
 
 
 def compile_into(target: Path) -> None:
-    """Raises CalledProcessError with the compiler's output if that does not work."""
+    """Build the extensions in ``target``. Raise CalledProcessError with the compiler's output on failure."""
     shutil.rmtree(target, ignore_errors=True)
     for package in PACKAGES:
         shutil.copytree(ROOT / package, target / package, ignore=shutil.ignore_patterns("__pycache__", "*.so"))
@@ -101,7 +105,8 @@ def compile_into(target: Path) -> None:
     )
     shutil.rmtree(build)
     for path in sources:
-        shutil.copyfile(ROOT / path, target / path)  # what tracebacks show, and by which to see what is stale
+        # Restore the original source for tracebacks and the staleness check.
+        shutil.copyfile(ROOT / path, target / path)
     shutil.copyfile(__file__, target / COMPLETE)
 
 

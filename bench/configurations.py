@@ -1,6 +1,6 @@
-"""The bounded proof of membership changes, with its figures: ``python bench/configurations.py [quick]``.
+"""Run the bounded model checks of membership changes: ``python bench/configurations.py [quick]``.
 
-Prints the bounds, distinct states and CPU seconds of each search, and the story of what breaks.
+For each search, print the bounds, the number of distinct states, the CPU seconds and any counterexample.
 """
 
 from __future__ import annotations

@@ -1,14 +1,15 @@
-"""Hunt for lost writes in a window of four members, shrink what is found, and with ``--backend ovsdb`` run it on real
-servers and check their files: ``python bench/hunt.py [--backend ovsdb] [--leaver NODE] [--runs N]``.
+"""Search for lost writes while a cluster has four members, and minimize the failing case.
 
-Exit code 1 if something was found that should not be: nothing in the careless window, or something in the guarded one.
+Run ``python bench/hunt.py [--backend ovsdb] [--leaver NODE] [--runs N]``. With ``--backend ovsdb``, the case is also
+replayed on real servers, and their database files are checked. The exit code is 1 if the search finds no violation in
+the careless procedure, or finds one in the guarded procedure.
 
-It knows nothing but how members are changed. The procedure is the bare change of membership, as documented, typed by
-somebody (or a script) who also kicks silent servers. In a cluster of four it finds two leaders that commit side by
-side. What it finds is shrunk, and can be replayed on real servers, whose files are then checked.
+The search has no knowledge of specific bugs. The careless procedure is the documented membership change alone, run by
+an operator or script that also kicks unresponsive servers. With four members, the search finds two leaders that commit
+concurrently.
 
-Single faults are tried, and a second fault at the elections that they bring about, which a run without faults does not
-have. Runs that showed new abstract states are followed up first.
+The search injects single faults, and then a second fault during the elections that the first one causes. These
+elections do not occur in a fault-free run. Runs that reached new abstract states are explored first.
 """
 
 from __future__ import annotations
@@ -44,27 +45,27 @@ from harness.runner.session import check_files
 T = TypeVar("T")
 
 WINDOW = 4
-"""Members in the middle of a replacement that adds first, of a cluster of three."""
+"""The member count during an add-first replacement in a three-member cluster."""
 FAULTS = ("crash", "restart", "partition", "one-way", "pause")
-"""Faults that leave disks as they are: raft alone survives each of them."""
+"""Faults that do not modify disks. Raft tolerates each of them without intervention."""
 BUDGET = 1500
-"""Runs after which a hunt gives up."""
+"""The maximum number of runs in a search."""
 SINGLES_FIRST = 17
-"""Single faults that are tried before any second one."""
+"""The number of single faults to try before any second fault."""
 FOLLOWED = 2
-"""Second faults that are tried for each first one."""
+"""The number of two-fault runs for each further single-fault run."""
 SCALE = 0.4
-"""Real seconds for a cluster second. The election timer is two real seconds then."""
+"""Wall-clock seconds per cluster second. At this scale, the election timer is two wall-clock seconds."""
 SAFETY = frozenset(prop.id for prop in RAFT if prop.grade is Grade.SAFETY)
 HASTE = 45.0
-"""The longest that one step waits on real servers, in cluster seconds."""
+"""The maximum duration of a wait on real servers, in cluster seconds."""
 SETTLES = 60.0
-"""Cluster seconds between the last fault and the check of the files, so that elections are over."""
+"""The time for elections to finish between the last fault and the file check, in cluster seconds."""
 
 
 @dataclass(frozen=True, slots=True)
 class Found:
-    """The result of a hunt: the failing run (None if there was none), after how many runs and seconds of CPU."""
+    """The result of a search: the failing run or None, the run count, the CPU seconds and the state count."""
 
     summary: RunSummary | None
     runs: int
@@ -73,28 +74,27 @@ class Found:
 
 
 def careless(node: str, members: int = WINDOW) -> Case:
-    """The bare membership change that removes ``node`` from ``members``, under the usual schedule."""
+    """Return the case that only kicks ``node`` from a cluster of ``members``, with the default schedule."""
     return Case(Wanted("careless", "kick", node), ClusterSpec(members=members))
 
 
 def slowed(case: Case) -> Case:
-    """The same case for real servers, with an election timer that is long beside OVSDB's random second."""
+    """Adapt a case to real servers, so that the election timer is long relative to OVSDB's one-second jitter."""
     return replace(case, spec=replace(case.spec, time_scale=SCALE))
 
 
 def guarded(node: str, members: int = WINDOW) -> Case:
-    """The same cluster with the guarded procedure, which waits until the leader has committed an entry of its own
-    term."""
+    """Return the case for the guarded removal, which waits until the leader has committed an entry in its term."""
     return Case(Wanted("guarded", "remove", node), ClusterSpec(members=members))
 
 
 def safety_is_broken(summary: RunSummary) -> bool:
-    """Whether one of raft's safety properties is broken."""
+    """Return whether the run violated a Raft safety property."""
     return summary.bad and any(name in SAFETY for name in broken_by(summary))
 
 
 def hunt(base: Case, runs: int = BUDGET, faults: Sequence[str] = FAULTS) -> Found:
-    """Look for a run of ``base`` with faults that breaks safety, and stop at the first one."""
+    """Inject faults into ``base`` until a run violates safety or ``runs`` runs have been tried."""
     search, cpu = _Search(base, faults), 0.0
     for count in range(1, runs + 1):
         case = search.next(single=count <= SINGLES_FIRST or count % (FOLLOWED + 1) == 1)
@@ -109,9 +109,12 @@ def hunt(base: Case, runs: int = BUDGET, faults: Sequence[str] = FAULTS) -> Foun
 
 
 class StateRecorder(Recorder):
-    """Records the abstract states of a run: coarse enough to be met again, fine enough to tell runs apart. Each has the
-    step, the faults until then, and of a database the leader, its configuration and phase. Letters stand for servers: L
-    leaves, N comes in, all others are m. ``elections`` are the steps in which a new leader was seen."""
+    """A recorder for the abstract states of a run, which are coarse enough to recur but still distinguish runs.
+
+    A state consists of the step, the faults so far, and one database's leader, configuration and phase. Servers are
+    abbreviated as L (departing), N (joining) and m (any other). ``elections`` holds the steps in which a new leader was
+    observed.
+    """
 
     def __init__(self, case: Case, lab: LabExecutor) -> None:
         super().__init__()
@@ -142,7 +145,7 @@ class StateRecorder(Recorder):
 
 
 def rehearsed(case: Case) -> RunSummary:
-    """A run of ``case`` in the simulator, with its abstract states."""
+    """Run ``case`` in the simulator and return its summary, including its abstract states."""
     began, tape = time.process_time(), case.tape()
     with closing(opened(case, tape=tape)) as lab:
         seen = StateRecorder(case, lab)
@@ -153,7 +156,7 @@ def rehearsed(case: Case) -> RunSummary:
 
 @dataclass(slots=True)
 class _Followed:
-    """A run that showed ``new`` states, and the cases that follow it up; ``given`` of them were tried."""
+    """A run that reached ``new`` new states, with its remaining follow-up cases and the number tried (``given``)."""
 
     new: int
     cases: list[Case]
@@ -161,7 +164,7 @@ class _Followed:
 
 
 class _Search:
-    """Makes cases from single faults and from what their runs have shown; ``states`` are all that were seen."""
+    """A generator of cases, guided by the results of single-fault runs. ``states`` holds all states seen so far."""
 
     def __init__(self, base: Case, faults: Sequence[str]) -> None:
         singles = spread(single_faults(base, survey(base), [named(name) for name in faults]))
@@ -172,7 +175,10 @@ class _Search:
         self._followed: list[_Followed] = []
 
     def next(self, *, single: bool) -> Case | None:
-        """A case with a ``single`` fault, or the most promising second one; the other kind if that is used up."""
+        """Return a single-fault case if ``single`` is set, and otherwise the most promising two-fault case.
+
+        Fall back to the other kind if the requested kind is exhausted. Return None if both are.
+        """
         if single or not self._followed:
             case = next(self._singles, None)
             if case is not None or not self._followed:
@@ -185,11 +191,11 @@ class _Search:
         return case
 
     def learn(self, summary: RunSummary) -> None:
-        """Take the result of the last case."""
+        """Record the states of a run, and queue follow-up cases if it reached new ones."""
         new = len({*summary.states} - self.states)
         self.states |= {*summary.states}
         if new and len(summary.case.hits) == 1 and summary.elections:
-            # Another fault at each election that came after the first fault.
+            # Add a second fault at each election that followed the first fault.
             first = summary.case.hits[0]
             steps = sorted({first.step, *(step for step in summary.elections if step > first.step)})
             each = product(steps, (Position.ELECTED,), self._faults, self._nodes)
@@ -198,20 +204,19 @@ class _Search:
 
 
 def smallest(summary: RunSummary) -> Shrunk:
-    """The smallest case that breaks safety, from one that does."""
+    """Minimize a case that violates safety."""
     return shrink(summary, safety_is_broken)
 
 
 class _Hasty(ExecutorWrapper):
-    """A lab whose waits are cut short, so that a run in which the elections went another way ends soon and is tried
-    again."""
+    """A lab with shortened waits, so that a run with different election results ends early and can be retried."""
 
     def wait(self, condition: Callable[[], T | None], timeout: float, reason: str) -> T:
         return self.inner.wait(condition, min(timeout, HASTE), reason)
 
 
 class _Replay(RehearsalRun):
-    """A run that ends a minute after its faults, without waiting for order."""
+    """A run that ends one minute after its faults are healed, without waiting for the cluster to become healthy."""
 
     def _quiesce(self) -> None:
         self._heal()
@@ -219,9 +224,9 @@ class _Replay(RehearsalRun):
 
 
 def on_real_servers(case: Case) -> dict[Database, str]:
-    """Run ``case`` on real ovsdb-servers; what ``ovsdb-tool check-cluster`` then complains of, for each database.
+    """Run ``case`` on real ovsdb-servers, and return the errors of ``ovsdb-tool check-cluster`` by database.
 
-    Raises :class:`harness.errors.BadInput` where they can't run.
+    Raise :class:`harness.errors.BadInput` if real servers cannot run on this machine.
     """
     tape = case.tape()
     with closing(opened(case, "ovsdb", tape)) as lab:

@@ -1,4 +1,4 @@
-"""The source of the last release, from git's history, for the measures that compare with it."""
+"""Extract the last release from the git history, for benchmarks that compare against it."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ GIT = ("git", "-C", str(Path(__file__).parents[1]))
 
 @contextmanager
 def checkout(given: Path | None) -> Iterator[Path]:
-    """``given``, or else a folder with the last release."""
+    """Yield ``given``, or a temporary directory with the last release if no path is given."""
     if given is not None:
         yield given.resolve()
         return

@@ -1,8 +1,8 @@
-"""What it costs to be judged: ``python bench/monitoring.py [RUNS]`` (runs for each figure, default 7).
+"""Measure the overhead of invariant monitoring: ``python bench/monitoring.py [RUNS]`` (default: 7 runs per value).
 
-Milliseconds of CPU of one rehearsal without a fault in the simulator, from the cluster's beginning to its verdict: when
-nobody looks on the way, with the chronicle of what servers write and the margins at each look, and with all properties.
-The best of all runs, in turn, as the machine may have other things to do.
+Each value is the CPU time in milliseconds of one fault-free simulated rehearsal, from cluster creation to the verdict.
+There are three modes: no monitoring during the run, recording the servers' writes and the failure tolerance at each
+poll, and checking all properties. The modes alternate and the best run counts, to reduce noise from other load.
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ SEED = 1
 
 
 class Blind(Observer):
-    """An observer that looks only at the end."""
+    """An observer that checks the cluster only at the end of the run."""
 
     def look(self, view: ClusterView) -> None:
         return

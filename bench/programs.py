@@ -1,8 +1,8 @@
-"""What a run of a program in a sandbox costs: ``python bench/programs.py [RUNS [TREE...]]`` (default 5).
+"""Measure the cost of running a script in the sandbox: ``python bench/programs.py [RUNS [TREE...]]`` (default: 5 runs).
 
-Seconds of CPU of one run without a fault, of this process and of all that the script starts, with the runs a minute
-that one core could make of them. TREE is another checkout to compare with: one run of each in turn, as other work on
-the machine slows both down.
+The benchmark prints the CPU time of one fault-free run, for this process and for all processes that the script starts.
+It also prints the resulting runs per minute on one core. TREE is another checkout to compare with. The checkouts
+alternate, so that other load on the machine affects them equally.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from pathlib import Path
 
 HERE = Path(__file__).parents[1]
 SUBREAPER = 36
-"""PR_SET_CHILD_SUBREAPER of prctl(2): what ends behind bubblewrap's back counts, too."""
+"""PR_SET_CHILD_SUBREAPER from prctl(2). With it, the CPU time of orphaned sandbox processes is also counted."""
 SCRIPT = """\
 #!/bin/bash
 # kube-ovn-control-plane4 comes into the cluster, and then kube-ovn-control-plane3 leaves it
@@ -60,7 +60,7 @@ ssh $OLD rm -rf /etc/origin/ovn
 
 
 def run() -> str:
-    """One run; what it cost, in milliseconds: this process, and the others."""
+    """Run the script once, and return the CPU milliseconds of this process and of its children."""
     from harness.addons.runbooks.execution import script_run as scripts
     from harness.cluster.spec import ClusterSpec
 

@@ -1,9 +1,11 @@
-"""CPU seconds of a rehearsal's runs, beside those of the last release or of another checkout:
-``python bench/rehearsals.py [CHECKOUT] [--members 3] [--verbs remove,add] [--faults A,B|all] [--every] [--sample N]``.
+"""Compare the CPU time of rehearsal runs with that of the last release or another checkout.
 
-Measured is the first round, or with ``--every`` all single faults; with ``--sample`` only so many runs, spread evenly,
-which stand for the others (with fewer than a hundred, quotients err by a third). The two checkouts take turns, so that
-other work on the machine slows both alike.
+Usage:
+``python bench/rehearsals.py [CHECKOUT] [--members 3] [--verbs remove,add] [--faults A,B|all] [--every] [--sample N]``
+
+The benchmark measures the first round, or all single faults with ``--every``. With ``--sample``, it extrapolates from N
+evenly spaced runs. With fewer than 100 runs, the ratios can be off by a third. The two checkouts alternate, so that
+other load on the machine affects both equally.
 """
 
 from __future__ import annotations
@@ -21,7 +23,7 @@ from last_release import checkout
 
 ROOT = Path(__file__).parents[1]
 FAULTS = "crash,partition,lost-answer,operator-dies"
-"""A sample: harmless ones, of machines, networks and operators."""
+"""A sample of faults that covers harmless, machine, network and operator faults."""
 TURN = 0.5
 MEASURED = """
 import dataclasses, itertools, os, sys
@@ -54,12 +56,14 @@ def measured(asked, cases, tally, *rest):
 rehearse._try, rehearse._compared = measured, controlled
 main()
 """
-"""The command ``rehearse`` until its runs are made. Prints CPU seconds, runs, and faults that do harm. The start and
-the control runs, which are remembered, count once for a sample, too."""
+"""A script that runs ``rehearse`` and prints the CPU seconds, the run count and the faults that caused failures.
+
+Startup and the cached control runs are counted once, and are not extrapolated from a sample.
+"""
 
 
 def in_turns(roots: tuple[Path, Path], words: list[str]) -> Iterator[tuple[float, int, list[str]]]:
-    """What :data:`MEASURED` prints in each checkout."""
+    """Run :data:`MEASURED` in both checkouts in alternating time slices, and yield the result of each."""
     command = [sys.executable, "-c", MEASURED, *words, "--jobs", "1"]
     env = {**os.environ, "OVNSWAP_COMPILED": "0"}
     pipes = {"stdout": subprocess.PIPE, "stderr": subprocess.DEVNULL}

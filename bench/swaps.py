@@ -1,9 +1,10 @@
-"""What a swap in the simulator costs: ``python bench/swaps.py [RUNS [DIRECTORY]]`` (runs for each figure, default 5).
+"""Measure the cost of a simulated membership change: ``python bench/swaps.py [RUNS [DIRECTORY]]`` (default: 5 runs).
 
-Milliseconds of CPU from the plan to the end of its last step, on a cluster that was made before, without and with the
-client that writes a row a second; how much cluster time that was, and cluster seconds for one second of CPU (without
-the client). The best of all runs, as the machine may have other things to do. DIRECTORY holds a fake_raft compiled by
-bench/compile.py.
+The benchmark prints the CPU milliseconds from planning to the end of the last step, excluding cluster creation. It
+measures with and without a client that writes one row per second. It also prints the elapsed cluster time and the
+cluster seconds per CPU second, both without the client.
+
+The best run counts, to reduce noise from other load. DIRECTORY holds a fake_raft compiled by bench/compile.py.
 """
 
 from __future__ import annotations
@@ -33,7 +34,7 @@ SWAPS: dict[str, Callable[[ClusterView, str, str], Plan]] = {
 
 
 def swap(members: int, kind: str, *, client: bool) -> tuple[float, float]:
-    """(milliseconds of CPU, cluster seconds) of one guarded swap, if wanted with a client that writes."""
+    """Run one guarded change, optionally with a write client, and return CPU milliseconds and cluster seconds."""
     with closing(SimulatedExecutor(ClusterSpec(members=members, spares=kind != "remove"))) as executor:
         view = executor.view()
         old, spare = view.labelled()[-1].name, view.nodes[-1].name

@@ -1,9 +1,9 @@
-"""``make judge-page``: documented and guarded procedures with every single fault.
+"""Rehearse the documented and guarded procedures with every single fault (``make judge-page``).
 
-Keeps the figures and every way to fail in scenarios/judged.json, and writes the table of scenarios/README.md.
+The script stores the metrics and failure modes in scenarios/judged.json, and updates the table in scenarios/README.md.
 
-Arguments: RUNS, at most so many faults for each procedure (0: all), JOBS (0: one for each processor), and sizes
-(3, 5; all if none). Without arguments the page is only written anew from what was kept.
+The arguments are RUNS, the maximum number of faults per procedure (0 for all); JOBS (0 for one per CPU); and the
+cluster sizes (3 or 5, both by default). Without arguments, it only regenerates the table from the stored results.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ from pathlib import Path
 from typing import Any
 
 ROOT = Path(__file__).parents[1]
-sys.path.append(str(ROOT))  # last: the compiled sources, if they are in PYTHONPATH, come first
+sys.path.append(str(ROOT))  # Append, so that compiled sources in PYTHONPATH take precedence.
 
 from harness.cluster.spec import ClusterSpec  # noqa: E402
 from harness.procedures.request import Wanted  # noqa: E402
@@ -48,7 +48,7 @@ README_HEAD = "| procedure | nodes | write pause without a fault, s |"
 
 
 def asked() -> list[Case]:
-    """The cases: each procedure on 3 and on 5 nodes, the one that leaves or comes in included."""
+    """Return a case for each procedure on 3 and 5 nodes. The size includes the node that is added or removed."""
     found = []
     for nodes in SIZES:
         whole, smaller = ClusterSpec(members=nodes, spares=1), ClusterSpec(members=nodes - 1, spares=1)
@@ -61,7 +61,7 @@ def asked() -> list[Case]:
 
 @dataclass(frozen=True, slots=True)
 class Judged:
-    """One procedure: its ``plans`` with a single fault, how many of these plans are ``tried``, and the results."""
+    """A procedure with all its single-fault cases (``plans``), the subset that is run (``tried``), and the results."""
 
     case: Case
     plans: list[Case]
@@ -70,7 +70,7 @@ class Judged:
 
 
 def judge(size: int, most: int, jobs: int) -> None:
-    """Judge all procedures on clusters of ``size`` nodes."""
+    """Rehearse all procedures on clusters of ``size`` nodes, and store the results."""
     procedures = []
     for case in (one for one in asked() if row_of(one)["nodes"] == size):
         plans = spread(list(single_faults(case, survey(case), tuple(FAULTS.values()))))
@@ -83,7 +83,7 @@ def judge(size: int, most: int, jobs: int) -> None:
 
 
 def play(procedures: Sequence[Judged], jobs: int) -> None:
-    """Run the plans of all procedures without a pause between them, so that no worker waits."""
+    """Run the cases of all procedures as one batch, so that no worker is idle between procedures."""
     began = last = time.monotonic()
     found, controls = worker_pool.run(chain.from_iterable(one.tried for one in procedures), jobs), Controls()
     for one in procedures:
@@ -104,7 +104,7 @@ def say(what: str, procedures: Sequence[Judged], seconds: float) -> None:
 
 
 def tell(procedures: Sequence[Judged], jobs: int) -> None:
-    """Shrink the stories of the most frequent ways to fail."""
+    """Minimize the failing case for each of the most frequent failure modes."""
     began = time.monotonic()
     ways = [way for one in procedures for way in one.tally.failing[:STORIES]]
     shortest = partial(shrink.shrink, runs=SHRINK_RUNS)
@@ -114,8 +114,8 @@ def tell(procedures: Sequence[Judged], jobs: int) -> None:
 
 
 def keep(found: dict[str, object]) -> None:
-    """Replace this procedure's row in the file, and leave the others: several sizes may be judged at the same time."""
-    from filelock import FileLock  # here, for it has something to do at every fork, and workers import this module
+    """Replace one procedure's row in the results file. Keep the others, because sizes may run concurrently."""
+    from filelock import FileLock  # Import lazily: filelock adds work to every fork, and workers import this module.
 
     with FileLock(KEPT.with_suffix(".lock")):
         data = json.loads(KEPT.read_text(encoding="utf-8")) if KEPT.exists() else {"rows": []}
@@ -137,7 +137,7 @@ def row_of(case: Case) -> dict[str, object]:
 
 
 def row(undisturbed: RunSummary, tally: Tally, there_are: int, partial: str) -> dict[str, Any]:
-    """The data of one procedure: its figures, and its ways to fail with the shortest story of each."""
+    """Return the stored data of a procedure: its metrics, and its failure modes with their replay commands."""
     counted = tally.runs - tally.verdicts[Verdict.VOID]
     case = undisturbed.case
     return {
@@ -185,7 +185,7 @@ def _failing(failing: Failing) -> dict[str, Any]:
 
 
 def in_readme(text: str, data: Mapping[str, Any]) -> str:
-    """``text`` of scenarios/README.md with its table for three nodes. Raises ValueError without one."""
+    """Return the README ``text`` with its three-node table updated. Raise ValueError if the table is not found."""
     lines = text.splitlines(keepends=True)
     head = next((number for number, line in enumerate(lines) if line.startswith(README_HEAD)), None)
     if head is None:
@@ -196,7 +196,7 @@ def in_readme(text: str, data: Mapping[str, Any]) -> str:
 
 
 def short_row(one: Mapping[str, Any]) -> str:
-    """A procedure in the table of scenarios/README.md."""
+    """Format a procedure as a row of the table in scenarios/README.md."""
     calm = one["undisturbed"]
     stall = f"{calm['stall']:g}" + ("" if calm["end"] == "done" else f" ({calm['end']})")
     survived = f"{one['survived']} of {one['counted']}" + (f" ({one['partial']})" if one["partial"] else "")

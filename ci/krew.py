@@ -1,7 +1,7 @@
-"""``krew.py WHEEL URL``: the archive of the kubectl plugin, and krew's manifest for it, beside the wheel.
+"""Build the kubectl plugin archive and its krew manifest next to the wheel: ``krew.py WHEEL URL``.
 
-URL is where the archive will be. Try both before they are there:
-``kubectl krew install --manifest=ovnswap.yaml --archive=kubectl-ovnswap.tar.gz``.
+URL is the address at which the archive will be published. To test both files before publishing, run ``kubectl krew
+install --manifest=ovnswap.yaml --archive=kubectl-ovnswap.tar.gz``.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ def main(wheel: Path, url: str) -> None:
 
 
 def manifest(version: str, url: str, digest: str) -> dict[str, object]:
-    """As krew's guide for developers has it (krew.sigs.k8s.io/docs/developer-guide/plugin-manifest)."""
+    """Return the plugin manifest (krew.sigs.k8s.io/docs/developer-guide/plugin-manifest)."""
     systems = {"matchExpressions": [{"key": "os", "operator": "In", "values": ["darwin", "linux"]}]}
     return {
         "apiVersion": "krew.googlecontainertools.github.com/v1alpha2",

@@ -1,8 +1,13 @@
-"""The recorded results of all mutants, so that a change which weakens the gate is found by repeating recorded kills.
+"""Read and write the recorded mutation test results. Replaying the kills detects changes that weaken the gate.
 
-``scenarios/mutants.json`` (written by ``make mutants``) has for each subject its mutants, each with ``lint`` (rules),
-``run`` or ``monitor`` (what killed it, after how many ``runs``, and the run that did: ``on`` which cluster, ``faults``,
-``seed``), ``equivalent`` (why, and in how many ``runs`` nothing showed) or ``lives`` (in how many runs).
+``make mutants`` writes ``scenarios/mutants.json``, which lists the mutants of each subject. Each mutant has one of
+these keys:
+
+- ``lint``: the lint rules that killed it.
+- ``run`` or ``monitor``: the check that killed it. ``runs`` is the number of runs needed, and ``on`` (the cluster),
+  ``faults`` and ``seed`` identify the killing run.
+- ``equivalent``: why it is equivalent. ``runs`` is the number of runs that found no failure.
+- ``lives``: it survived all ``runs``.
 """
 
 from __future__ import annotations
@@ -22,15 +27,18 @@ from harness.rehearsal.step_contracts import ACTS, DONE
 
 FORMAT = 1
 FILE = Path("scenarios") / "mutants.json"
-"""In the repository."""
+"""The path of the results file, relative to the repository root."""
 OLD_NAMES = {"M1": ACTS, "M2": DONE}
 _HOWS = (LINT, RUN, MONITOR, EQUIVALENT, LIVES)
 
 
 @dataclass(frozen=True, slots=True)
 class Known:
-    """One mutant's result: ``by`` what it was killed or why it is equivalent; ``on``, ``faults`` and ``seed`` of the
-    run that killed it."""
+    """The recorded result of one mutant.
+
+    ``by`` names the check that killed it, or gives the reason why it is equivalent. ``on``, ``faults`` and ``seed``
+    identify the killing run.
+    """
 
     how: str
     by: str
@@ -40,7 +48,7 @@ class Known:
     seed: int | None = None
 
     def base(self, grounds: Sequence[MutantCluster]) -> Case:
-        """The run that killed it, without the mistake. Raises :class:`BadInput` if there is no such cluster."""
+        """Return the killing run's case without the mutation. Raise :class:`BadInput` if its cluster is not found."""
         found = next((ground for ground in grounds if ground.name == self.on), None)
         if found is None:
             raise BadInput(f"no mutant is tried on a cluster {self.on!r}", todo="make mutants")
@@ -49,7 +57,7 @@ class Known:
 
 @dataclass(frozen=True, slots=True)
 class Record:
-    """All mutants of one subject; ``cpu`` are the seconds that measuring them took."""
+    """The results of all mutants of one subject. ``cpu`` is the CPU time of the measurement, in seconds."""
 
     label: str
     cpu: float
@@ -73,7 +81,7 @@ class Record:
 
 
 def read(path: Path) -> dict[str, Record]:
-    """Every subject's record. Raises :class:`BadInput` for a file of another kind."""
+    """Load the records by subject. Raise :class:`BadInput` if the file is unreadable or has an invalid format."""
     try:
         data = json.loads(path.read_text(encoding="utf-8"))
         if data["format"] != FORMAT:
@@ -89,14 +97,14 @@ def _mutants(data: Mapping[str, Mapping[str, Any]]) -> dict[str, Known]:
     for name, one in data.items():
         how = next(how for how in _HOWS if how in one)
         by = one[how] if how != LIVES else ""
-        if how == MONITOR:  # old records call the contract of steps M1 and M2
+        if how == MONITOR:  # Old records call the step contracts M1 and M2.
             by = OLD_NAMES.get(by[:2], by[:2]) + by[2:]
         found[name] = Known(how, by, one.get("runs", 0), one.get("on", ""), (*one.get("faults", ()),), one.get("seed"))
     return found
 
 
 def of(score: Score, cpu: float) -> Record:
-    """What was just measured, in the order of mutants that ``score`` has."""
+    """Convert a measured ``score`` to a record, keeping the order of its mutants."""
     mutants = {}
     for fate in score.fates:
         run = (fate.ground, (*map(str, fate.case.hits),), fate.case.seed) if fate.how in (RUN, MONITOR) else ()
@@ -105,7 +113,7 @@ def of(score: Score, cpu: float) -> Record:
 
 
 def written(records: Mapping[str, Record]) -> str:
-    """The file's content."""
+    """Serialize the records as the JSON content of the results file."""
     subjects = {
         label: {"cpu": one.cpu, "mutants": {name: _data(known) for name, known in sorted(one.mutants.items())}}
         for label, one in records.items()
@@ -122,7 +130,7 @@ def _data(known: Known) -> dict[str, Any]:
     return {known.how: known.by, "runs": known.runs, **run}
 
 
-# -- what scenarios/README.md says ----------------------------------------------------------------------------------
+# -- summaries for scenarios/README.md --------------------------------------------------------------------------------
 
 GUARDED = ("guarded:remove", "guarded:add", "guarded:replace")
 DOCUMENTED = ("documented:remove", "documented:add", "documented:replace")
@@ -134,14 +142,14 @@ def percent(record: Record) -> float:
 
 
 def words(records: Mapping[str, Record]) -> str:
-    """Of the guarded procedures."""
+    """Summarize the mutation scores of the guarded procedures."""
     killed, real = (sum(getattr(records[label], name) for label in GUARDED) for name in ("killed", "real"))
     cpu = sum(records[label].cpu for label in GUARDED)
     return f"{_each(records, GUARDED)}: {100.0 * killed / real:.1f} % together, in {cpu:.0f} s of CPU"
 
 
 def page_words(records: Mapping[str, Record]) -> str:
-    """Of the documented ones that were measured; "" if none was."""
+    """Summarize the mutation scores of the documented procedures. Return "" if none has been measured."""
     labels = [label for label in DOCUMENTED if label in records]
     scores = ", ".join(f"{percent(records[label]):.1f} %" for label in labels)
     return f"{_each(records, labels)} ({scores})" if labels else ""

@@ -1,7 +1,7 @@
-"""``make mutants``: measure the gate's power, and keep every kill in scenarios/mutants.json.
+"""Measure the gate's mutation score and record every kill in scenarios/mutants.json (``make mutants``).
 
-Arguments: the subjects to measure (guarded:remove ... documented:add); the others' records stay as they are. The exit
-status says whether a subject is below what is asked for.
+The arguments are the subjects to measure, such as guarded:remove or documented:add. The records of other subjects are
+kept. The exit code is 1 if a guarded procedure scores below the required threshold.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ from harness.addons.gate.subject import ours  # noqa: E402
 
 
 def cpu() -> float:
-    """CPU seconds of this process and its finished children."""
+    """Return the CPU seconds used by this process and its finished children."""
     used = (resource.getrusage(who) for who in (resource.RUSAGE_SELF, resource.RUSAGE_CHILDREN))
     return sum(one.ru_utime + one.ru_stime for one in used)
 

@@ -1,7 +1,7 @@
-"""Writes docs/run.svg, the README's picture: the timeline that ``ovnswap apply --report`` draws of a replacement.
+"""Generate docs/run.svg for the README from the timeline that ``ovnswap apply --report`` draws for a replacement.
 
-The run is simulated, so the same source draws the same picture. With ``--check`` nothing is written, and the exit code
-is 1 if the picture is out of date.
+The run is simulated, so the output is deterministic. With ``--check``, the script writes nothing and exits with code 1
+if the file is out of date.
 """
 
 from __future__ import annotations
@@ -21,9 +21,9 @@ LEGEND = {
     "above m0": "no failure allowed",
     "acked": "every write answered",
 }
-"""Classes of the page's style, and what their colours mean."""
+"""The legend label for each CSS class of the report."""
 HEAD, FOOT, WIDTH = 54, 38, 1014
-"""Pixels above the timeline for the command, below it for the legend, and in all."""
+"""The heights of the command header and the legend footer, and the total width, in pixels."""
 STYLE = """
 svg { font: 14px system-ui, -apple-system, 'Segoe UI', Roboto, 'Noto Sans', sans-serif; }
 svg .small, svg .on { font-size: 13px; }
@@ -33,7 +33,7 @@ svg .small, svg .on { font-size: 13px; }
 
 
 def page_of_a_run() -> str:
-    """The HTML page of the replacement in the simulator."""
+    """Run the replacement in the simulator and return its HTML report."""
     with tempfile.TemporaryDirectory() as directory:
         page = Path(directory, "run.html")
         files = ["--journal", str(Path(directory, "run.jsonl")), "--report", str(page)]
@@ -44,7 +44,7 @@ def page_of_a_run() -> str:
 
 
 def drawn(page: str) -> str:
-    """The timeline of ``page`` in the page's colours, for light and for dark, between its command and a legend."""
+    """Build an SVG with the command, the report's timeline and a legend, in the report's light and dark colors."""
     style = re.search(r"<style>(.*?)</style>", page, re.DOTALL)
     timeline = re.search(r'<svg viewBox="0 0 1000 (\d+)" class="timeline"[^>]*>(.*?)</svg>', page, re.DOTALL)
     if style is None or timeline is None:

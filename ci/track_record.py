@@ -1,8 +1,8 @@
-"""``make track-record``: replay the corpus, note what was reproduced where and when, and write
-scenarios/corpus/README.md.
+"""Replay the failure corpus and regenerate scenarios/corpus/README.md (``make track-record``).
 
-Arguments: the backends to replay on (sim ovsdb); none only writes the page. What could not be reproduced keeps its old
-day and is named; the exit status says whether anything could not.
+The script records the date on which each entry was last reproduced on each backend. The arguments are the backends
+(sim, ovsdb). Without arguments, it only regenerates the README. An entry that is not reproduced is reported and keeps
+its previous date, and the exit code is 1.
 """
 
 from __future__ import annotations
@@ -36,11 +36,11 @@ SHOWN = {
         "]",
     ),
 }
-"""Beginnings of the ids of tests that replay a case or a scenario of releases, and what follows the name."""
+"""For each backend, the test ID prefixes of conformance cases and release scenarios, and the suffix after the name."""
 
 
 class Outcomes:
-    """Which tests exist, and their results."""
+    """A pytest plugin that records the collected tests and their results."""
 
     def __init__(self) -> None:
         self.known: list[str] = []
@@ -58,7 +58,7 @@ class Outcomes:
 
 
 def wanted(entry: corpus.Entry, backend: str) -> list[str]:
-    """Beginnings of the ids of the tests that replay ``entry`` on ``backend``."""
+    """Return the ID prefixes of the tests that replay ``entry`` on ``backend``."""
     found: list[str] = []
     for number, replay in enumerate(entry.replays, start=1):
         if backend not in replay.backends:
@@ -79,20 +79,20 @@ def wanted(entry: corpus.Entry, backend: str) -> list[str]:
 
 
 def concerns(test: str, begin: str, backend: str) -> bool:
-    """Whether ``test`` begins with ``begin`` and runs on ``backend``."""
+    """Return whether the ID ``test`` matches the prefix ``begin`` and is not for the other backend."""
     other = {"sim": "[ovsdb", "ovsdb": "[sim"}[backend]
     is_it = test.startswith(begin) if "[" in begin else test.partition("[")[0] == begin
     return is_it and other not in test
 
 
 def is_shown(begin: str, backend: str, outcomes: Outcomes) -> bool:
-    """Whether all tests that begin with ``begin`` ran and passed."""
+    """Return whether at least one test that matches ``begin`` passed and none failed."""
     failed = any(concerns(test, begin, backend) for test in outcomes.failed)
     return not failed and any(concerns(test, begin, backend) for test in outcomes.passed)
 
 
 def replay(entries: tuple[corpus.Entry, ...], backends: list[str]) -> list[str]:
-    """Replay the entries and record the results. Returns the names of the entries that could not be reproduced."""
+    """Replay the entries and record the results. Return a line for each entry and backend that was not reproduced."""
     begins = {(begin, backend) for entry in entries for backend in backends for begin in wanted(entry, backend)}
     quiet = ["-q", "--no-header", "-p", "no:cacheprovider", "--ovn-backend", ",".join(backends)]
     outcomes = Outcomes()

@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
 """Print the lab's Kube-OVN objects as one JSON list, for ``kubectl apply -f -``.
 
-Names, labels, environment, probes, strategies and host paths are those that Kube-OVN ships; the
-containers are the lab's image. What a release changes comes from its profile in fake_kube.
+Names, labels, environment variables, probes, strategies and host paths match those of Kube-OVN, but the containers use
+the lab's image. Release-specific settings come from the release's profile in fake_kube.
 """
 
 from __future__ import annotations
@@ -38,7 +38,7 @@ def main() -> None:
         given.image, profile, minor, given.node_ips, given.placement, given.ssl, given.version_compatibility
     )
     for item in items:
-        for named in (item["metadata"], *item.get("subjects", ())):  # the object, and the accounts that it refers to
+        for named in (item["metadata"], *item.get("subjects", ())):  # Also set the namespace of RBAC subjects.
             named["namespace"] = given.namespace
     json.dump({"apiVersion": "v1", "kind": "List", "items": items}, sys.stdout, indent=1)
 
@@ -52,7 +52,7 @@ def objects(
     ssl: bool = False,
     compatibility: str = "",
 ) -> list[Object]:
-    """``minor``: of Kubernetes 1.x; DaemonSets surge from 1.22 on."""
+    """Return all objects. ``minor`` is the Kubernetes minor version, because DaemonSet surge requires 1.22."""
     made = workloads(
         profile,
         len(node_ips.split(",")),
@@ -69,7 +69,7 @@ def objects(
 
 
 def for_the_lab(workload: Object, minor: int) -> Object:
-    """What is otherwise there than in a cluster of Kube-OVN's: programs stand in for its clients."""
+    """Adapt a Kube-OVN workload to the lab, which replaces the database clients with a stub script."""
     spec = workload["spec"]["template"]["spec"]
     (container,) = spec["containers"]
     workload["apiVersion"] = "apps/v1"
@@ -96,8 +96,7 @@ def for_the_lab(workload: Object, minor: int) -> Object:
 
 
 def with_keys(workload: Object, ssl: bool) -> Object:
-    """Mount the secret with TLS keys. Like Kube-OVN's, it is optional and always mounted; ENABLE_SSL says whether it is
-    used."""
+    """Mount the TLS secret. As in Kube-OVN, it is optional and always mounted, and ENABLE_SSL controls its use."""
     spec = workload["spec"]["template"]["spec"]
     (container,) = spec["containers"]
     enabled = next(item for item in container["env"] if item["name"] == "ENABLE_SSL")
@@ -110,7 +109,7 @@ def with_keys(workload: Object, ssl: bool) -> Object:
 
 
 def permissions() -> list[Object]:
-    """Roles for the leader checker, which labels its own pod."""
+    """Return the RBAC objects for the leader checker, which labels its own pod."""
     rules = [{"apiGroups": [""], "resources": ["pods"], "verbs": ["get", "patch"]}]
     ref = {"apiGroup": "rbac.authorization.k8s.io", "kind": "Role", "name": "ovn-ovs"}
     binding = {"roleRef": ref, "subjects": [{"kind": "ServiceAccount", "name": "ovn-ovs"}]}

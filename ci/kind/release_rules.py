@@ -13,7 +13,7 @@ from fake_kube.profile import KubeOvnProfile, kube_ovn_profile
 
 
 def variables(profile: KubeOvnProfile, election_ms: int = 5000) -> dict[str, str]:
-    """What ``decisions.sh``, ``leader-checker.sh`` and ``ovn-healthcheck.sh`` read; flags are 0 or 1."""
+    """Return the variables for ``decisions.sh``, ``leader-checker.sh`` and ``ovn-healthcheck.sh``. Flags are 0 or 1."""
     purge = profile.purge_unjoined
     return {
         "RELEASE": profile.release,
