@@ -382,7 +382,7 @@ class BaseRuntime(ABC, Generic[M, C]):
 
     @abstractmethod
     def rejoin(self, pairs: Iterable[Pair]) -> None:
-        """Remove any partitions between the given pairs."""
+        """Remove any partitions between the given pairs that cover all ports."""
 
     @abstractmethod
     def worsen(self, machine: M, kind: FaultKind) -> bool:

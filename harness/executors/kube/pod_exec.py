@@ -41,7 +41,7 @@ PART = 32_768
 
 
 class Verdict(Enum):
-    """How a command ended.
+    """The outcome of a command.
 
     ``NOT_STARTED``: the API server or the kubelet refused, so it did not run. ``BROKEN``: the connection or the runtime
     failed, and it may have run. ``TIMEOUT``: it may have run, or be running still.

@@ -1,9 +1,8 @@
-"""A client that writes marker rows into nb, one at a time, looks for northd's copies in sb, and sometimes reads all
-rows.
+"""A test client that inserts marker rows into nb, polls sb for northd's copies, and periodically reads all rows.
 
-It runs in threads outside of all nodes. Each has one connection to a server among the addresses that OVN_DB_IPS lists
-at that moment. A client that writes needs the leader; one that reads takes any server that has a leader, as
-ovn-controller does (``ovsdb_idl_set_leader_only(..., false)`` in OVN's controller/ovn-controller.c).
+The client's threads run outside the nodes, and connect to the servers currently listed in OVN_DB_IPS. The writer
+inserts one row at a time and requires the leader. Readers accept any server that has a leader, as ovn-controller does
+(``ovsdb_idl_set_leader_only(..., false)`` in OVN's controller/ovn-controller.c).
 """
 
 from __future__ import annotations
@@ -22,30 +21,32 @@ from harness.executors.ovsdb.clock import RealClock
 from harness.executors.ovsdb.jsonrpc import insert_marker, markers, server_state
 
 INTERVAL = 1.0
-"""Cluster seconds between an acknowledgement and the next write."""
+"""The delay between an acknowledgement and the next write, in cluster seconds."""
 
 RETRY = 0.25
-"""Cluster seconds until a client without a usable server tries again; also between two looks into sb."""
+"""The retry delay when no server is usable, and the poll interval for sb, in cluster seconds."""
 
 GIVES_UP_AFTER = 5.0
-"""Cluster seconds until a write without an answer is given up (its row may still appear)."""
+"""The timeout for a write, in cluster seconds. A write that timed out may still be committed."""
 
 CONNECTS_WITHIN = 2.0
-"""Cluster seconds after which an address that does not answer is skipped."""
+"""The timeout after which an unresponsive address is skipped, in cluster seconds."""
 
 SHORTEST = 0.1
-"""The shortest time limit in real seconds, however fast the cluster's clock is."""
+"""The minimum timeout in real seconds, regardless of the time scale."""
 
 AT_ONCE = 50
-"""Rows that one look into sb asks for, the oldest first."""
+"""The maximum number of rows that one poll of sb requests. The oldest pending rows come first."""
 
 ALL_EVERY = 10.0
-"""Cluster seconds between two reads of all rows of both databases."""
+"""The interval between full reads of both databases, in cluster seconds."""
 
 
 class ServerConnection:
-    """Finds a server that has a leader, keeps a connection to it, and drops the connection when the server has lost its
-    leader. A server whose index is not ``fresh`` is skipped."""
+    """A connection to any server that has a leader. It switches servers if the current server loses its leader.
+
+    A server is skipped if ``fresh`` rejects its log index.
+    """
 
     must_lead: ClassVar[bool] = False
 
@@ -66,7 +67,7 @@ class ServerConnection:
         self._address = ""
 
     def get(self) -> jsonrpc.Connection | None:
-        """A connection to a server that is usable now; None if no listed one is."""
+        """Return a connection to a usable server, or None if no listed server is usable."""
         listed = self._addresses()
         if self._connection is not None and self._address in listed and self._usable(self._connection):
             return self._connection
@@ -98,15 +99,20 @@ class ServerConnection:
 
 
 class LeaderConnection(ServerConnection):
-    """Accepts the leader alone."""
+    """A connection that accepts only the leader."""
 
     must_lead = True
 
 
 class ProcessClient:
-    """``new_socket()`` is one that reaches the servers; ``listed(database)`` gives the addresses that the database's
-    clients use at that moment; ``now`` cluster time. The first row is called after the number behind ``written``, as
-    nb refuses a name that it has."""
+    """A test client for real servers.
+
+    Args:
+        new_socket: Creates a socket that can reach the servers.
+        listed: Returns the addresses that a database's clients currently use.
+        now: Returns the cluster time.
+        written: The highest existing row number. Numbering continues after it, because nb rejects duplicate names.
+    """
 
     def __init__(
         self,
@@ -134,8 +140,10 @@ class ProcessClient:
         self._reads = {database: MonotonicReads(database) for database in DATABASES}
 
     def start(self, *, sparing: bool = False) -> None:
-        """Begin a new history. Names of rows go on where the last history ended. ``sparing`` has no effect here, as it
-        is not known in advance which writes will succeed."""
+        """Start a new history. Row numbers continue from the previous history.
+
+        ``sparing`` has no effect, because with real servers it is unknown in advance which writes will succeed.
+        """
         if self._stopped is None:
             return
         with self._lock:
@@ -156,7 +164,7 @@ class ProcessClient:
         if self._stopped is None:
             self._ending.set()
             for thread in self._threads:
-                if thread.ident is not None:  # otherwise it was interrupted before it was started
+                if thread.ident is not None:  # An interrupt may have prevented the thread from starting.
                     thread.join()
             self._stopped = self._now()
         return self.history()
@@ -177,7 +185,7 @@ class ProcessClient:
 
     @contextmanager
     def _connection(self, database: Database, *, writes: bool = False) -> Iterator[ServerConnection]:
-        """To the leader if the client ``writes``; else to a server that is not behind what it has read before."""
+        """Yield a connection to the leader if ``writes`` is true, or else to a server not behind the last read."""
         where = database, self._new_socket, lambda: self._listed(database), self._scale
         server = LeaderConnection(*where) if writes else ServerConnection(*where, self._reads[database].fresh)
         try:
@@ -197,7 +205,7 @@ class ProcessClient:
                 ending.wait((INTERVAL if written else RETRY) * self._scale)
 
     def _write_one(self, connection: jsonrpc.Connection) -> bool:
-        """Write a row with a new name; returns whether it was acknowledged."""
+        """Insert a row with a new name, and return whether the write was acknowledged."""
         self._serial += 1
         row = f"m{self._serial}"
         invoked = self._now()
@@ -238,7 +246,7 @@ class ProcessClient:
     # -- all rows -----------------------------------------------------------------------------------------------
 
     def _read_all(self, ending: threading.Event) -> None:
-        """Read all rows as OVN's clients do: never from a server that is behind what was read before."""
+        """Read all rows periodically. Like OVN's clients, skip servers that are behind an earlier read."""
         with self._connection(Database.NB) as nb, self._connection(Database.SB) as sb:
             while not ending.wait(ALL_EVERY * self._scale):
                 self._look(Database.NB, nb)
@@ -250,7 +258,8 @@ class ProcessClient:
             return
         try:
             rows = sorted(markers(connection, database, self._patience))
-            state = server_state(connection, database, self._patience)  # asked after the rows: at least as new
+            # Read the index after the rows, so that it is at least as new as they are.
+            state = server_state(connection, database, self._patience)
         except (OSError, jsonrpc.Refused):
             server.drop()
             return

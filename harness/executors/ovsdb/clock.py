@@ -1,4 +1,4 @@
-"""A clock for fake_kube in real, scaled time: callbacks one at a time, in order of their time, on one thread."""
+"""A scaled real-time clock for fake_kube that runs callbacks sequentially on one thread, in order of due time."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from typing import TypeVar
 
 @dataclass(order=True)
 class RealTimer:
-    """A call that is due. Order is by time, then by the order in which calls were asked for."""
+    """A scheduled callback. Timers are ordered by due time, and then by creation order."""
 
     due: float
     serial: int
@@ -28,16 +28,16 @@ class RealTimer:
 
 
 class RealClock:
-    """A clock on which a cluster second takes ``scale`` real seconds.
+    """A clock on which one cluster second takes ``scale`` real seconds.
 
-    Callbacks run with :attr:`lock` held; other code that uses the same data must hold it too. If a callback raises, the
-    others go on, and :meth:`check` raises the first exception.
+    Callbacks run with :attr:`lock` held, and other code that accesses the same data must hold it too. If a callback
+    raises an exception, later callbacks still run, and :meth:`check` raises the first exception.
     """
 
     def __init__(self, scale: float) -> None:
         self.scale = scale
         self.latest = 0.0
-        """The longest delay of a callback so far, in cluster seconds: how busy the machine is."""
+        """The longest delay of any callback so far, in cluster seconds. It indicates the load on the machine."""
         self.lock = threading.RLock()
         self._began = time.monotonic()
         self._heap: list[RealTimer] = []
@@ -52,7 +52,7 @@ class RealClock:
         return (time.monotonic() - self._began) / self.scale
 
     def call_later(self, delay: float, callback: Callable[[], object]) -> RealTimer:
-        """Callable from every thread. A timer that is cancelled with the lock held never runs."""
+        """Schedule a callback from any thread. A timer that is canceled while :attr:`lock` is held never runs."""
         timer = RealTimer(self.now() + max(0.0, delay), next(self._serial), callback)
         with self._changed:
             heapq.heappush(self._heap, timer)
@@ -60,18 +60,17 @@ class RealClock:
         return timer
 
     def failed(self, error: BaseException) -> None:
-        """Keep an exception of another thread; the first one counts."""
+        """Record an exception from a background thread. Only the first exception is kept."""
         if self._failure is None:
             self._failure = error
 
     def check(self) -> None:
-        """Raise the first exception of any thread, at every call: a run in which the machinery failed proves
-        nothing."""
+        """Raise the first recorded exception, on every call, because a failure in the harness invalidates the run."""
         if self._failure is not None:
             raise self._failure
 
     def stop(self) -> None:
-        """No callback starts any more when this returns. Safe to call twice, and from a callback."""
+        """Stop the clock. No callback starts after this returns. It is safe to call twice, or from a callback."""
         with self._changed:
             self._stopped = True
             self._changed.notify()
@@ -90,7 +89,7 @@ class RealClock:
                     self.failed(error)
 
     def _next(self) -> RealTimer | None:
-        """Wait for the next due timer; None when the clock was stopped."""
+        """Wait for the next due timer and return it, or return None if the clock was stopped."""
         with self._changed:
             while not self._stopped:
                 if not self._heap:
@@ -108,7 +107,7 @@ Job = Callable[[], None]
 
 
 class Workers:
-    """``failed`` is called with the exception of a job."""
+    """A pool of daemon threads. If a job raises an exception, the pool passes it to ``failed``."""
 
     def __init__(self, count: int, failed: Callable[[BaseException], None]) -> None:
         self._jobs: queue.SimpleQueue[Job | None] = queue.SimpleQueue()
@@ -121,7 +120,7 @@ class Workers:
         self._jobs.put(job)
 
     def ask_all(self, questions: Sequence[Callable[[], T]]) -> list[T]:
-        """Ask all at the same time; answers in the order of the questions. Raises what the first failing one raised."""
+        """Run the queries concurrently and return their results in order. If any fail, raise the first one's error."""
         answers: list[Future[T]] = [Future() for _ in questions]
         for question, answer in zip(questions, answers, strict=True):
             self.run(partial(ask, question, answer))
@@ -129,7 +128,7 @@ class Workers:
         return [answer.result() for answer in answers]
 
     def stop(self) -> None:
-        """Let the threads end after their present job, without waiting for them."""
+        """Signal the threads to exit after the queued jobs, without waiting for them."""
         for _ in self._threads:
             self._jobs.put(None)
 
@@ -142,7 +141,7 @@ class Workers:
 
 
 def ask(question: Callable[[], T], answer: Future[T]) -> None:
-    """Put the result of ``question``, or its exception, into ``answer``."""
+    """Call ``question``, and store its result or exception in the future ``answer``."""
     try:
         answer.set_result(question())
     except BaseException as error:

@@ -1,4 +1,4 @@
-"""All nodes of a lab with real servers, their containers, and the links between them."""
+"""The nodes, containers and network of a lab that runs real servers."""
 
 from __future__ import annotations
 
@@ -17,8 +17,11 @@ from harness.executors.ovsdb.ovn_central import Container, Environment
 
 
 class ContainerRuntime(BaseRuntime[Host, Container]):
-    """While ``gate`` names a node, containers of ovn-central start on that node only; the others wait for
-    :meth:`open_gate`."""
+    """The container runtime for real server processes.
+
+    While ``gate`` is set to a node name, ovn-central containers start only on that node. The others wait for
+    :meth:`open_gate`.
+    """
 
     def __init__(self, site: Environment) -> None:
         super().__init__(site.profile, site.clock)
@@ -52,7 +55,7 @@ class ContainerRuntime(BaseRuntime[Host, Container]):
         super().kill(pod)
 
     def kill_all(self) -> None:
-        """Kill every container, whatever fake_kube knows of it."""
+        """Kill every container, regardless of its state in fake_kube."""
         for container in self.containers.values():
             container.kill()
 
@@ -70,7 +73,7 @@ class ContainerRuntime(BaseRuntime[Host, Container]):
             self._ask(partial(container.healthy, patience * self.site.clock.scale), done)
 
     def _ask(self, question: Callable[[], Any], done: Callable[[Any], None]) -> None:
-        """On a worker; ``done`` is called on the clock's thread."""
+        """Run ``question`` on a worker thread, and call ``done`` with the result on the clock's thread."""
 
         def ask() -> None:
             answer = question()
@@ -79,7 +82,7 @@ class ContainerRuntime(BaseRuntime[Host, Container]):
         self.site.workers.run(ask)
 
     def flags(self, pod: Pod, done: Callable[[LeaderFlags | None], None]) -> None:
-        """What a leader checker asks first."""
+        """Query the pod's leadership flags for the leader checker, and pass them to ``done``."""
         container = self.containers.get(pod.name)
         if container is None:
             done(None)

@@ -1,4 +1,4 @@
-"""What a database's file says, without a server: :mod:`fake_raft.file` reads (and once writes) the format."""
+"""Read a database file and rewrite its IDs without a server, using the parser in :mod:`fake_raft.file`."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ _HEAD = re.compile(rb"(OVSDB CLUSTER) (\d+) [0-9a-f]{40}\n")
 
 
 class Format(Enum):
-    """``OTHER`` is anything without a readable first record, an empty file too."""
+    """The format of a database file. ``OTHER`` means that the first record is unreadable or the file is empty."""
 
     OTHER = "other"
     STANDALONE = "standalone"
@@ -25,11 +25,11 @@ class Format(Enum):
 
 @dataclass(frozen=True, slots=True)
 class DatabaseLog:
-    """The content of a database file. All but ``format`` and ``name`` are for clustered databases.
+    """The metadata of a database file. Fields other than ``format`` and ``name`` apply only to clustered databases.
 
-    ``servers`` (full sid -> address) is the configuration that the server would use: the latest in the snapshot or in
-    an entry that was not truncated, committed or not. ``joined`` is False for the file of a server that has not joined
-    yet.
+    ``servers`` maps full server IDs to addresses, for the configuration that the server would use. That is the latest
+    configuration in the snapshot or in an untruncated entry, whether committed or not. ``joined`` is False if the
+    server has not yet joined a cluster.
     """
 
     format: Format
@@ -42,7 +42,7 @@ class DatabaseLog:
 
 
 def read(path: Path) -> DatabaseLog | None:
-    """The file's content up to its first damaged record; None if there is no file."""
+    """Parse the file up to its first damaged record. Return None if the file is missing or cannot be opened."""
     try:
         content = path.read_bytes()
     except OSError:
@@ -66,8 +66,11 @@ def read(path: Path) -> DatabaseLog | None:
 
 
 def set_server_id(path: Path, sid: str) -> None:
-    """Give a join file an old server id: what ``join-cluster --sid`` and ``rejoin-cluster`` of Kube-OVN's patched
-    ovsdb-tool write, which stock ovsdb-tool can't. Raises ValueError if it is no join file."""
+    """Set the server ID in the file of a joining server. Raises ValueError for any other file.
+
+    This emulates ``join-cluster --sid`` and ``rejoin-cluster`` in Kube-OVN's patched ovsdb-tool, which the upstream
+    tool lacks.
+    """
     disk = file.read(path.read_bytes())
     if not disk.joining:
         raise ValueError(f"{path} is not a file that joins a cluster")
@@ -75,7 +78,7 @@ def set_server_id(path: Path, sid: str) -> None:
 
 
 def change_ids(path: Path, ids: Mapping[str, str]) -> None:
-    """Write other ids in the place of the ids that ovsdb-tool has drawn, and new checksums (ovsdb/log.c)."""
+    """Replace IDs in the file according to ``ids`` (old -> new), and recompute the checksums (ovsdb/log.c)."""
     content = path.read_bytes()
     for old, new in ids.items():
         content = content.replace(old.encode(), new.encode())

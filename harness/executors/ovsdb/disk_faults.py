@@ -1,9 +1,10 @@
-"""Faults of a node's disk, for servers that are local processes: full, slow, forgetful.
+"""Disk faults for servers that run as local processes.
 
-**Full**: processes may not make a file larger (RLIMIT_FSIZE, with SIGXFSZ ignored), so that write(2) fails with EFBIG
-in place of ENOSPC, which ovsdb-server treats alike. Unlike on a full disk, a snapshot that is smaller than the old file
-can still be written. **Slow**: strace(1) delays each fsync(2) of the servers. **Forgetful**: when the power goes, the
-files are put back as they were when the fault began.
+- Full disk: RLIMIT_FSIZE prevents files from growing, and SIGXFSZ is ignored. write(2) then fails with EFBIG instead
+  of ENOSPC, which ovsdb-server handles the same way. Unlike on a real full disk, a snapshot can still be written if it
+  is smaller than the old file.
+- Slow disk: strace(1) delays each fsync(2) of the servers.
+- Lost writes: on power failure, the files revert to their contents at the start of the fault.
 """
 
 from __future__ import annotations
@@ -22,19 +23,20 @@ from harness.executors.ovsdb import requirements
 from harness.executors.ovsdb.spawner import Spawner
 
 LEAST = 64
-"""Bytes that a new file may have on a full disk: enough for a pidfile, which is on another disk in reality."""
+"""The size limit for a new file on a full disk, in bytes. It allows a pidfile, which is on another disk in production.
+"""
 
 ATTACHES_WITHIN = 10.0
-"""Real seconds until strace must be attached to a server."""
+"""The timeout for strace to attach to a server, in real seconds."""
 
 TOO_LARGE = "write failed (File too large)"
 
 Server = tuple[Database, int]
-"""Database and process id of a running ovsdb-server."""
+"""The database and process ID of a running ovsdb-server."""
 
 
 def can_slow() -> bool:
-    """Whether strace is installed and may trace processes that are not its children (ptrace(2), Yama)."""
+    """Return whether strace is installed and may trace processes other than its children (ptrace(2), Yama)."""
     if shutil.which("strace", path=requirements.search_path()) is None:
         return False
     scope = Path("/proc/sys/kernel/yama/ptrace_scope")
@@ -42,7 +44,7 @@ def can_slow() -> bool:
 
 
 class FaultyDisk:
-    """The disk below ``databases`` (files) and ``log`` (logs of the servers)."""
+    """The fault state of the disk that holds the database directory ``databases`` and the log directory ``log``."""
 
     def __init__(self, databases: Path, log: Path, spawner: Spawner) -> None:
         self.full = False
@@ -58,7 +60,7 @@ class FaultyDisk:
     # -- full ---------------------------------------------------------------------------------------------------
 
     def fill(self, servers: Sequence[Server]) -> bool:
-        """Make the disk full; returns whether it was not before."""
+        """Simulate a full disk, and return whether the fault was not already active."""
         if self.full:
             return False
         self.full = True
@@ -68,7 +70,7 @@ class FaultyDisk:
         return True
 
     def limit(self, command: Sequence[str]) -> tuple[str, ...]:
-        """The words to put before a command that is started on this node."""
+        """Return the command prefix that applies the full-disk limit to ``command``, or () if the disk is not full."""
         if not self.full:
             return ()
         database = next((db for db in DATABASES if command[-1].endswith(db.file)), None)
@@ -78,12 +80,12 @@ class FaultyDisk:
         return ("prlimit", f"--fsize={LEAST}:", "--")
 
     def refused(self) -> int:
-        """The number of refused writes, from the logs of servers and the output of tools."""
+        """Return the number of rejected writes, based on the server logs and tool output."""
         logs = (*self._log.glob("ovsdb-server-*.log*"), *self._log.glob("refused-*"))
         return sum(path.read_text(errors="replace").count(TOO_LARGE) for path in logs)
 
     def complained(self, words: str) -> None:
-        """Count a refused write in a tool's output."""
+        """Record a rejected write if the tool output ``words`` reports one."""
         if self.full and "File too large" in words:
             path = self._log / f"refused-{time.monotonic_ns()}"
             path.write_text(f"{TOO_LARGE}\n")
@@ -93,7 +95,7 @@ class FaultyDisk:
         return path.stat().st_size if path.exists() else LEAST
 
     def _make_room_in_log(self, database: Database) -> None:
-        """Move the log's old content aside, so that the server can go on logging."""
+        """Move the log's contents to another file, so that the server can keep logging under the size limit."""
         path = self._log / f"ovsdb-server-{database}.log"
         if path.exists():
             with path.with_suffix(".log.before").open("ab") as before:
@@ -103,7 +105,7 @@ class FaultyDisk:
     # -- slow ---------------------------------------------------------------------------------------------------
 
     def slow_down(self, seconds: float, servers: Sequence[Server]) -> bool:
-        """Delay every sync of the servers by ``seconds`` real seconds; returns whether that is new."""
+        """Delay each sync of the servers by ``seconds`` real seconds. Return False if syncs are already delayed."""
         if self.slow:
             return False
         self.slow = seconds
@@ -112,7 +114,7 @@ class FaultyDisk:
         return True
 
     def started(self, database: Database, pid: int) -> None:
-        """Apply the disk's faults to a server that was just started. Returns when its syncs are slow."""
+        """Apply an active slow-disk fault to a server, and wait until strace has attached."""
         if not self.slow:
             return
         self._traces += 1
@@ -122,25 +124,25 @@ class FaultyDisk:
         command = ("strace", "-f", "-q", "-p", str(pid), "-e", f"trace={calls}", "-e", delay, "-o", str(trace))
         self._tracers.append(self._spawner.start(command))
         deadline = time.monotonic() + ATTACHES_WITHIN
-        with suppress(OSError):  # the process has ended
+        with suppress(OSError):  # The process may have exited.
             while "TracerPid:\t0\n" in Path(f"/proc/{pid}/status").read_text() and time.monotonic() < deadline:
                 time.sleep(0.005)
 
     def delayed(self) -> int:
-        """How many syncs were delayed."""
+        """Return the number of delayed syncs."""
         return sum(path.read_text(errors="replace").count("(DELAYED)") for path in self._log.glob("syncs-*"))
 
-    # -- forgetful ----------------------------------------------------------------------------------------------
+    # -- lost writes ---------------------------------------------------------------------------------------------------
 
     def forget(self) -> bool:
-        """Begin to forget what is written from now on; returns whether that is new."""
+        """Save the files, so that a power failure discards later writes. Return False if already active."""
         if self._remembered is not None:
             return False
         self._remembered = {path.name: path.read_bytes() for path in self._files()}
         return True
 
     def lose_power(self) -> None:
-        """Called after the servers have died: put back the files as a forgetful disk has them."""
+        """Revert the files if the lost-writes fault is active. Call this after the servers have exited."""
         if self._remembered is None:
             return
         for path in self._files():
@@ -153,16 +155,16 @@ class FaultyDisk:
     def _files(self) -> list[Path]:
         return [path for path in sorted(self._databases.iterdir()) if not path.name.startswith(".")]
 
-    # -- end ----------------------------------------------------------------------------------------------------
+    # -- cleanup -------------------------------------------------------------------------------------------------------
 
     def mend(self, servers: Sequence[Server]) -> bool:
-        """End all faults; returns whether there was any."""
+        """Clear all disk faults, and return whether any were active."""
         was = self.full or self.slow > 0 or self._remembered is not None
         self.full, self.slow, self._remembered = False, 0.0, None
         for _, pid in servers:
             resource.prlimit(pid, resource.RLIMIT_FSIZE, (resource.RLIM_INFINITY, resource.RLIM_INFINITY))
         for tracer in self._tracers:
-            tracer.terminate()  # strace detaches from its process first
+            tracer.terminate()  # strace detaches from the server before it exits.
             tracer.wait()
         self._tracers.clear()
         return was

@@ -1,8 +1,8 @@
-"""Catches the moment in which a real server is elected, before others hear from it as their leader.
+"""Trigger an action after a real server wins an election, but before selected nodes learn of the new leader.
 
-Between the votes and the new leader's first entry there is less than a millisecond. So a packet filter is set
-beforehand: the nodes that must not hear get no ``append_request``, except from the present leader, while votes pass.
-TCP repeats what was dropped, so that it arrives late and is not lost.
+The new leader sends its first entry less than a millisecond after the votes, so a packet filter is installed in
+advance. On the selected nodes, it passes votes but drops every ``append_request`` that is not from the current leader.
+TCP retransmits the dropped packets, so they are delayed rather than lost.
 """
 
 from __future__ import annotations
@@ -12,17 +12,17 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 
 LOOKS = 0.02
-"""Real seconds between two checks for a leader of a later term."""
+"""The interval between checks for a leader with a higher term, in real seconds."""
 
 
 @dataclass(frozen=True, slots=True)
 class AppendFilter:
-    """The packet filter. ``leaders`` has for each raft port the address whose messages still pass ("" for none)."""
+    """A filter that drops append requests. ``leaders`` maps each Raft port to the exempt sender, or "" for none."""
 
     leaders: Mapping[int, str]
 
     def rules(self) -> list[str]:
-        """For the mangle table of a node's namespace, in the words of iptables-restore."""
+        """Return the rules for the mangle table of a node's namespace, in iptables-restore syntax."""
         found = []
         for port, leader in sorted(self.leaders.items()):
             spared = f"! -s {leader} " if leader else ""
@@ -34,8 +34,10 @@ class AppendFilter:
 
 
 class ElectionTrigger:
-    """A thread that calls ``act`` as soon as ``elected()`` is true, and then ``hear``, which removes the packet
-    filter."""
+    """A thread that calls ``act`` as soon as ``elected()`` returns true.
+
+    It always calls ``hear`` before exiting, to remove the packet filter.
+    """
 
     def __init__(self, elected: Callable[[], bool], act: Callable[[], None], hear: Callable[[], None]) -> None:
         self._over = threading.Event()

@@ -1,4 +1,4 @@
-"""The backend ``ovsdb``: real ovsdb-server, ovn-northd and ovs-appctl as the pods of fake_kube run in scaled time."""
+"""The ``ovsdb`` executor, which runs real ovsdb-server and ovn-northd processes as fake_kube pods in scaled time."""
 
 from __future__ import annotations
 
@@ -50,7 +50,7 @@ from harness.util.signals import held
 
 
 def possible_faults(network: Network) -> frozenset[FaultKind]:
-    """The kinds that the nodes' network, and this machine, can do."""
+    """Return the fault kinds that ``network`` and this machine support."""
     cannot: frozenset[FaultKind] = frozenset()
     if not network.partitions:
         cannot |= NETWORK
@@ -62,23 +62,23 @@ def possible_faults(network: Network) -> frozenset[FaultKind]:
 
 
 def fault_needs(kind: FaultKind) -> str:
-    """What the user has to do to make ``kind`` possible."""
+    """Return the action that the user must take to enable the fault ``kind``."""
     return "apt-get install strace" if kind is FaultKind.SLOW_DISK else f"run as root for {kind.value}"
 
 
 T = TypeVar("T")
 
 POLL = 0.5
-"""Cluster seconds between two looks of a wait."""
+"""The poll interval while waiting for a condition, in cluster seconds."""
 
 FORMS_WITHIN = 30.0
-"""Real seconds that the making of a cluster may take."""
+"""The timeout for each phase of forming a cluster, in real seconds."""
 
 ANSWERS_WITHIN = 1.0
-"""Real seconds for a question to a server."""
+"""The timeout for a server query, in real seconds."""
 
 OPERATOR_PATIENCE = 10
-"""Real seconds that ovs-appctl gets for what an operator types."""
+"""The timeout for operator commands such as ovs-appctl, in real seconds."""
 
 OVS = "ovs-ovn"
 
@@ -86,20 +86,29 @@ __all__ = ["OvsdbExecutor", "missing"]
 
 
 class OvsdbExecutor(FakeKubernetes[ContainerRuntime]):
-    """A cluster of real servers. Its clock starts when the cluster has formed.
+    """An executor for a cluster of real server processes. Its clock starts when the cluster has formed.
 
-    As root every node has a network namespace; otherwise, or with ``loopback``, addresses of 127.0.0.0/8, and then
-    nobody can be cut off. ``keep`` leaves processes and files behind (:meth:`where`).
+    When run as root, each node gets its own network namespace. Otherwise, or with ``loopback``, the nodes use addresses
+    in 127.0.0.0/8 and cannot be partitioned. With ``keep``, processes and files remain after closing (see
+    :meth:`where`).
 
-    ``time_scale`` shortens what Kubernetes, the start script and raft's T take. It can't shorten what OVS keeps in real
-    seconds: the random second of an election timeout, reconnection after 1, 2, 4, 8 s, a second more for noticing a
-    dead peer (ovsdb/raft.c), ovn-northd's shortest probe of 1 s. In cluster seconds these grow.
+    ``time_scale`` shortens the delays of Kubernetes and the start script, and the Raft election timer. The following
+    delays are fixed in real seconds, so they become longer in cluster seconds:
+
+    - the random part of the election timeout, up to 1 s;
+    - the reconnection backoff of 1, 2, 4 and 8 s;
+    - an extra second to detect a dead peer (ovsdb/raft.c);
+    - ovn-northd's minimum probe interval of 1 s.
     """
 
     name = "ovsdb"
 
     def __init__(self, spec: ClusterSpec, *, keep: bool = False, loopback: bool = False) -> None:
-        """Raises :class:`BadInput` for a spec that no profile fits, and WaitTimeout if the cluster does not form."""
+        """Start the cluster and wait until it forms.
+
+        Raises :class:`BadInput` if the spec's time scale or versions are unsupported, and WaitTimeout if the cluster
+        does not form.
+        """
         if not 0.01 <= spec.time_scale <= 10:
             raise BadInput(f"a time scale of {spec.time_scale:g} is not between 0.01 and 10")
         try:
@@ -128,7 +137,8 @@ class OvsdbExecutor(FakeKubernetes[ContainerRuntime]):
             if not keep:
                 self._undo.callback(run_directories.kill_marked, self._directory)
                 self._undo.callback(self.machines.kill_all)
-            self._undo.callback(self._clock.stop)  # first of all, so that no killed process is started again
+            # Stop the clock before killing the processes, so that none of them is restarted.
+            self._undo.callback(self._clock.stop)
             self._undo.callback(self._client.stop)
             self._form()
         except BaseException:
@@ -136,8 +146,8 @@ class OvsdbExecutor(FakeKubernetes[ContainerRuntime]):
             raise
 
     def _make_room(self, spec: ClusterSpec, keep: bool) -> None:
-        """Make the run directory and the threads; each is undone when the executor is closed."""
-        with held():  # a signal in between would leave a directory behind
+        """Create the run directory and the threads, and register their cleanup."""
+        with held():  # A signal before the cleanup is registered would leak the directory.
             self._directory = run_directories.make_run_directory()
             if keep:
                 self._undo.callback(run_directories.keep, self._directory)
@@ -154,15 +164,14 @@ class OvsdbExecutor(FakeKubernetes[ContainerRuntime]):
 
     def _make_network(self, spec: ClusterSpec, loopback: bool) -> Network:
         if not loopback and requirements.may_use_namespaces():
-            with suppress(OSError):  # root without the rights of root, as in most containers
+            with suppress(OSError):  # In most containers, root lacks the required capabilities.
                 return Namespaces(self._spawner, spec.addresses())
         return Loopback(spec.addresses())
 
-    # -- making the cluster -------------------------------------------------------------------------------------
+    # -- cluster creation ----------------------------------------------------------------------------------------------
 
     def _form(self) -> None:
-        """Form the cluster: the first node bootstraps, and the others' containers start when it leads both
-        databases."""
+        """Bootstrap the cluster on the first node, and start the other nodes once it is leader of nb and sb."""
         names = self.spec.node_names()
         site = self.machines.site
         hosts = [self.machines.add(name) for name in names]
@@ -211,8 +220,8 @@ class OvsdbExecutor(FakeKubernetes[ContainerRuntime]):
 
     @property
     def timing(self) -> Timing:
-        # The random part of the election timeout is one real second, whatever the timer (ovsdb/raft.c). If our own
-        # timers are late, so are the servers', and so are their votes and answers.
+        # The random part of the election timeout is up to one real second, regardless of the timer (ovsdb/raft.c). The
+        # servers share this machine, so late timers here mean that their votes and responses are late too.
         election = self.spec.election_timer_ms / 1000 + 1.0 / self._clock.scale + 2 * self._clock.latest
         return Timing(election=election + 3.0, restart=20.0, poll=POLL)
 
@@ -262,7 +271,7 @@ class OvsdbExecutor(FakeKubernetes[ContainerRuntime]):
         return list(self._followed.news(self.now()))
 
     def rows_aside(self, database: Database, clusters: frozenset[str]) -> dict[str, frozenset[str]]:
-        """The rows of ``clusters`` in files that were set aside, by node and name."""
+        """Return the rows in renamed files that belong to one of ``clusters``, keyed by node and file name."""
         found = {}
         for host in self.machines.hosts.values():
             for path in host.databases.glob(f"{database.file}.aside-*"):
@@ -282,7 +291,7 @@ class OvsdbExecutor(FakeKubernetes[ContainerRuntime]):
         return all_markers(lambda: host.local(database, ANSWERS_WITHIN), database, ANSWERS_WITHIN)
 
     def _control(self, host: Host, database: Database, *command: str) -> Reply:
-        """Ask a server by its control socket; errors are in the words of ovs-appctl."""
+        """Send a command to a server's control socket. Errors are formatted like those of ovs-appctl."""
         path = host.control(database)
         try:
             return Reply(0, self._network.shown(jsonrpc.control(path, *command, timeout=ANSWERS_WITHIN)))
@@ -350,7 +359,7 @@ class OvsdbExecutor(FakeKubernetes[ContainerRuntime]):
         return self._run("env", f"OVN_SB_DB=unix:{via.socket(Database.SB)}", *removal(node))
 
     def _appctl(self, host: Host, database: Database, *command: str) -> Reply:
-        """Run a command as an operator types it. Raises :class:`Inconclusive` if the server does not answer in time."""
+        """Run ovs-appctl as an operator would. Raises :class:`Inconclusive` if the server does not respond in time."""
         return self._run("ovs-appctl", "-T", str(OPERATOR_PATIENCE), "-t", str(host.control(database)), *command)
 
     def _run(self, *command: str) -> Reply:
@@ -380,7 +389,7 @@ class OvsdbExecutor(FakeKubernetes[ContainerRuntime]):
     def at_next_election(
         self, databases: tuple[Database, ...], nodes: tuple[str, ...], act: Callable[[], None]
     ) -> bool:
-        """Needs packet filters."""
+        """Call ``act`` when a new leader is elected. Return False if packet filters are unavailable."""
         if not self._network.partitions:
             return False
         before = {db: self._leader(db) for db in databases}
@@ -388,7 +397,7 @@ class OvsdbExecutor(FakeKubernetes[ContainerRuntime]):
         deaf = election_trigger.AppendFilter({db.raft_port: before[db][0] for db in databases}).rules()
         for node in nodes:
             network.mangle(node, deaf)
-            for db in databases:  # the other members elect one of themselves, and this one must not hear of it
+            for db in databases:  # Delay this node's election timer, so that one of the other members wins.
                 self._control(self.machines.need(node), db, "cluster/failure-test", "delay-election")
 
         def hear() -> None:
@@ -402,7 +411,7 @@ class OvsdbExecutor(FakeKubernetes[ContainerRuntime]):
         return True
 
     def _leader(self, database: Database) -> tuple[str, int]:
-        """The address and term of the leader of ``database`` with the highest term; "" and 0 without a leader."""
+        """Return the address and term of the leader with the highest term, or ("", 0) if there is no leader."""
         told = [(self.machines.need(node), self.status(database, node).status) for node in self._look().central]
         found = [(status.term, host.address) for host, status in told if status is not None and status.is_leader]
         term, address = max(found, default=(0, ""))
@@ -415,21 +424,21 @@ class OvsdbExecutor(FakeKubernetes[ContainerRuntime]):
     def overhear(self, listen: Callable[[Letter], None]) -> bool:
         return False
 
-    # -- the end ------------------------------------------------------------------------------------------------
+    # -- cleanup -------------------------------------------------------------------------------------------------------
 
     def where(self) -> Path:
-        """The run directory: one directory for each node, and the operator's backups."""
+        """Return the run directory, which contains one directory per node and the operator's backups."""
         return self._directory
 
     def close(self) -> None:
         if os.getpid() != self._owner:
-            return  # a forked child must not close its parent's cluster
+            return  # A forked child must not close its parent's cluster.
         with self._closing:
             atexit.unregister(self.close)
-            self._undo.close()  # everything is closed, even if some of it fails
+            self._undo.close()  # ExitStack runs every callback, even if some of them fail.
 
     def leftovers(self) -> list[str]:
-        """What is left of this run: processes, namespaces with processes in them, the directory."""
+        """Return descriptions of this run's remaining processes, including those in namespaces, and its directory."""
         left = [f"process {pid}" for pid in run_directories.marked(self._directory)]
         left += [f"process {pid} in a network namespace" for pid in self._network.processes()]
         if self._directory.exists():

@@ -1,7 +1,7 @@
-"""JSON-RPC as OVSDB speaks it (RFC 7047, 4), over a socket, with a time limit on everything.
+"""A JSON-RPC client for OVSDB (RFC 7047, section 4), with a timeout on every operation.
 
-The control sockets of OVS daemons speak the same, so this is what ovs-appctl does without a process for each
-question.
+The control sockets of OVS daemons use the same protocol, so this client can replace ovs-appctl without starting a
+process for each query.
 """
 
 from __future__ import annotations
@@ -24,11 +24,11 @@ _CHUNK = 1 << 16
 
 
 class Closed(OSError):
-    """The peer has closed the connection, or sent what is no JSON-RPC."""
+    """The peer closed the connection or sent invalid JSON-RPC."""
 
 
 class Refused(Exception):
-    """The peer answered with an error; ``text`` is what it said."""
+    """The peer returned an error. ``text`` is the error message."""
 
     def __init__(self, error: object) -> None:
         self.text = error if isinstance(error, str) else json.dumps(error, sort_keys=True)
@@ -36,10 +36,10 @@ class Refused(Exception):
 
 
 class Connection:
-    """One connection. Not for use by two threads at a time, except :meth:`close`.
+    """A JSON-RPC connection. It is not thread-safe, except for :meth:`close`.
 
-    Notifications are passed over. Every method may raise OSError, of which :class:`TimeoutError` and :class:`Closed`
-    are kinds.
+    Notifications are ignored. Any method can raise OSError, including its subclasses :class:`TimeoutError` and
+    :class:`Closed`.
     """
 
     def __init__(self, connected: socket.socket) -> None:
@@ -50,7 +50,10 @@ class Connection:
         self._serial = 0
 
     def request(self, method: str, params: list[Any], timeout: float) -> Any:
-        """Ask and wait at most ``timeout`` real seconds. Raises :class:`Refused` for an error answer."""
+        """Send a request and wait up to ``timeout`` real seconds for its result.
+
+        Raises :class:`Refused` if the peer returns an error.
+        """
         deadline = time.monotonic() + timeout
         serial = self.send(method, params, timeout)
         while True:
@@ -69,7 +72,7 @@ class Connection:
         return self._serial
 
     def close(self) -> None:
-        """Also ends a wait of another thread."""
+        """Close the connection. This also interrupts another thread that is waiting for a response."""
         with contextlib.suppress(OSError):
             self._socket.shutdown(socket.SHUT_RDWR)
         self._socket.close()
@@ -80,7 +83,7 @@ class Connection:
 
     def _message(self, deadline: float) -> dict[str, Any]:
         while True:
-            # A message ends with its closing brace: nothing to try before one has come.
+            # A message ends with a closing brace, so do not try to parse before one has arrived.
             if self._text.endswith("}") or (self._text.startswith("{") and "}{" in self._text):
                 with contextlib.suppress(json.JSONDecodeError):
                     message, end = self._json.raw_decode(self._text)
@@ -99,7 +102,7 @@ class Connection:
 
 
 def connect_unix(path: Path, timeout: float) -> Connection:
-    """Connect to a Unix socket, whatever the length of its directory's name. Raises OSError."""
+    """Connect to a Unix socket, even if its directory exceeds the socket path length limit. Raises OSError."""
     sock = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)
     try:
         directory = os.open(path.parent, os.O_PATH | os.O_CLOEXEC)
@@ -115,7 +118,7 @@ def connect_unix(path: Path, timeout: float) -> Connection:
 
 
 def connect_tcp(sock: socket.socket, address: str, port: int, timeout: float) -> Connection:
-    """Connect ``sock`` (which it closes on failure). Raises OSError."""
+    """Connect ``sock`` to a server. On failure, close the socket and raise OSError."""
     try:
         sock.settimeout(timeout)
         sock.connect((address, port))
@@ -127,20 +130,26 @@ def connect_tcp(sock: socket.socket, address: str, port: int, timeout: float) ->
 
 
 def control(path: Path, command: str, *arguments: str, timeout: float) -> str:
-    """Ask a daemon's control socket. Raises :class:`Refused` with the daemon's words, or OSError."""
+    """Send a command to a daemon's control socket and return the output.
+
+    Raises :class:`Refused` with the daemon's error message, or OSError.
+    """
     deadline = time.monotonic() + timeout
     with contextlib.closing(connect_unix(path, timeout)) as connection:
         return str(connection.request(command, list(arguments), max(0.001, deadline - time.monotonic()))).rstrip("\n")
 
 
 MARKER_TABLE = "Address_Set"
-"""Northd copies its rows from nb to sb under the same name, and makes no flows of them."""
+"""The table for marker rows. northd copies its rows from nb to sb under the same name, and generates no flows for them.
+"""
 
 
 @dataclass(frozen=True, slots=True)
 class ServerState:
-    """The row of ``_Server``'s Database table: ovsdb-server(5). ``index`` is how far the database has come in the log,
-    0 where the server does not say."""
+    """A row of the Database table in ``_Server``. See ovsdb-server(5).
+
+    ``index`` is the log index that the database has reached, or 0 if the server does not report it.
+    """
 
     leader: bool
     connected: bool
@@ -149,7 +158,7 @@ class ServerState:
 
 
 def server_state(connection: Connection, database: Database, timeout: float) -> ServerState | None:
-    """What the server says of ``database``; None if it has no such database. Raises OSError or Refused."""
+    """Return the server's state for ``database``, or None if it lacks that database. Raises OSError or Refused."""
     columns = ["leader", "connected", "cid", "index"]
     where = [["name", "==", database.schema]]
     operation = {"op": "select", "table": "Database", "where": where, "columns": columns}
@@ -158,13 +167,13 @@ def server_state(connection: Connection, database: Database, timeout: float) -> 
     if not rows:
         return None
     row = rows[0]
-    index = row["index"] if isinstance(row["index"], int) else 0  # an empty set while it has none
+    index = row["index"] if isinstance(row["index"], int) else 0  # A missing index is encoded as an empty set.
     cid = str(row["cid"][1]) if isinstance(row["cid"], list) and row["cid"][0] == "uuid" else None  # RFC 7047, 5.1
     return ServerState(bool(row["leader"]), bool(row["connected"]), cid, index)
 
 
 def insert_marker(connection: Connection, name: str, timeout: float) -> None:
-    """Write one row into nb. Raises Refused if the transaction failed, OSError if its outcome is unknown."""
+    """Insert a marker row into nb. Raises Refused if the transaction failed, or OSError if its outcome is unknown."""
     operation = {"op": "insert", "table": MARKER_TABLE, "row": {"name": name}}
     answer = connection.request("transact", [Database.NB.schema, operation], timeout)
     for result in answer:
@@ -175,7 +184,7 @@ def insert_marker(connection: Connection, name: str, timeout: float) -> None:
 def markers(
     connection: Connection, database: Database, timeout: float, among: Iterable[str] | None = None
 ) -> list[str]:
-    """Names of all marker rows, or of the rows ``among`` some. Raises OSError or Refused."""
+    """Return the names of all marker rows, or only of those listed in ``among``. Raises OSError or Refused."""
     wheres: list[list[Any]] = [[]] if among is None else [[["name", "==", name]] for name in among]
     operations = [{**select_markers(), "where": where} for where in wheres]
     answer = connection.request("transact", [database.schema, *operations], timeout)
@@ -185,17 +194,17 @@ def markers(
 
 
 def select_markers() -> dict[str, Any]:
-    """The operation that selects all marker rows."""
+    """Return the OVSDB operation that selects all marker rows."""
     return {"op": "select", "table": MARKER_TABLE, "columns": ["name"], "where": []}
 
 
 def names(answer: Iterable[Any]) -> list[str]:
-    """Of the rows in the results of such operations."""
+    """Return the row names from the results of :func:`select_markers` operations."""
     return [row["name"] for result in answer for row in result["rows"]]
 
 
 def all_markers(connect: Callable[[], Connection], database: Database, timeout: float) -> frozenset[str] | None:
-    """Names of all marker rows of the server that ``connect`` reaches; None if it does not answer."""
+    """Return the names of all marker rows on the server that ``connect`` reaches, or None if the query fails."""
     try:
         with closing(connect()) as connection:
             return frozenset(markers(connection, database, timeout))

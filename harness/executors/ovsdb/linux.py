@@ -1,4 +1,4 @@
-"""The few Linux calls that Python 3.11 does not have, and what /proc says of processes."""
+"""Linux system calls that Python 3.11 lacks, and process information from /proc."""
 
 from __future__ import annotations
 
@@ -20,29 +20,31 @@ def _check(result: int, what: str) -> None:
 
 
 def own_network() -> int:
-    """A descriptor of the calling thread's network namespace."""
+    """Open and return a file descriptor for the calling thread's network namespace."""
     return os.open("/proc/thread-self/ns/net", os.O_RDONLY | os.O_CLOEXEC)
 
 
 def new_network() -> int:
-    """A descriptor of a new, nameless network namespace: it is gone with the last process and descriptor that uses it.
+    """Create an anonymous network namespace and return its file descriptor.
 
-    Raises OSError (EPERM without CAP_SYS_ADMIN).
+    The kernel deletes the namespace once no process or descriptor refers to it. Raises OSError, with EPERM if the
+    process lacks CAP_SYS_ADMIN.
     """
 
     def make() -> int:
         _check(_libc.unshare(CLONE_NEWNET), "unshare")
         return own_network()
 
-    with ThreadPoolExecutor(1) as thread:  # it ends in that namespace
+    # Use a temporary thread, because unshare moves the calling thread into the new namespace.
+    with ThreadPoolExecutor(1) as thread:
         return thread.submit(make).result()
 
 
 @contextmanager
 def inside(namespace: int | None, home: int | None) -> Iterator[None]:
-    """Run the block in ``namespace``, and return to ``home`` afterwards; None for both does nothing.
+    """Run the block in ``namespace``, then switch back to ``home``. If either is None, do not switch.
 
-    Sockets and processes that are made in the block stay in the namespace.
+    Sockets and processes created in the block remain in the namespace.
     """
     if namespace is None or home is None:
         yield
@@ -55,7 +57,7 @@ def inside(namespace: int | None, home: int | None) -> Iterator[None]:
 
 
 def network_inode(namespace: int) -> int:
-    """What identifies a namespace in ``/proc/PID/ns/net``."""
+    """Return the inode number that identifies a namespace in ``/proc/PID/ns/net``."""
     return os.fstat(namespace).st_ino
 
 
@@ -64,8 +66,10 @@ def pid_namespace() -> int:
 
 
 def start_ticks(pid: int) -> int | None:
-    """When a process started, in clock ticks since boot, to tell it from a later one with the same number. None: it has
-    ended."""
+    """Return a process's start time in clock ticks since boot, or None if the process has exited.
+
+    The start time distinguishes the process from a later one that reuses its PID.
+    """
     try:
         text = Path(f"/proc/{pid}/stat").read_text(encoding="utf-8", errors="replace")
     except OSError:
@@ -75,14 +79,14 @@ def start_ticks(pid: int) -> int | None:
 
 
 def processes_with(variable: str, value: str) -> list[int]:
-    """Living processes that were started with ``variable=value`` in their environment, as far as we may look."""
+    """Return the live processes that were started with ``variable=value``, skipping those that cannot be inspected."""
     wanted = f"{variable}={value}".encode()
     found = _processes(lambda entry: wanted in (entry / "environ").read_bytes().split(b"\0"))
     return [pid for pid in found if start_ticks(pid) is not None]
 
 
 def processes_in(namespaces: Collection[int]) -> list[int]:
-    """Processes in network namespaces of these inodes, as far as we may look."""
+    """Return the processes in the network namespaces with these inodes, skipping those that cannot be inspected."""
     return _processes(lambda entry: (entry / "ns" / "net").stat().st_ino in namespaces) if namespaces else []
 
 

@@ -23,19 +23,19 @@ from harness.executors.ovsdb.network import Network
 from harness.executors.ovsdb.spawner import Spawner, output_of
 
 GRACE = 1.0
-"""Real seconds between the request to end and the kill."""
+"""The grace period between SIGTERM and SIGKILL, in real seconds."""
 
 TOOL_LIMIT = 30.0
-"""Real seconds after which a tool that should end by itself is killed."""
+"""The default timeout after which a command-line tool is killed, in real seconds."""
 
 
 class Over(Exception):
-    """The container that wanted this has ended."""
+    """The container that requested this operation has exited."""
 
 
 @dataclass(frozen=True, slots=True)
 class Output:
-    """What a tool printed, and its exit code."""
+    """The exit code and output of a tool."""
 
     code: int
     out: str
@@ -43,7 +43,7 @@ class Output:
 
 
 class Host(BaseMachine):
-    """All its files are below ``root``. On its clock a cluster second takes ``scale`` real seconds."""
+    """A node whose files are all under ``root``. One cluster second takes ``scale`` real seconds."""
 
     def __init__(self, name: str, root: Path, network: Network, spawner: Spawner, scale: float) -> None:
         super().__init__(name, network.add(name))
@@ -56,7 +56,7 @@ class Host(BaseMachine):
         self.network = network
         self.disk = FaultyDisk(self.databases, self.log, spawner)
         self.servers: dict[Database, subprocess.Popen[bytes]] = {}
-        """The ovsdb-servers that were started last."""
+        """The most recently started ovsdb-server process of each database."""
         self._kept: dict[str, bytes] | None = None
         self._spawner = spawner
         self._scale = scale
@@ -84,7 +84,10 @@ class Host(BaseMachine):
     def start(
         self, command: Sequence[str], variables: Mapping[str, str] | None = None, **options: Any
     ) -> subprocess.Popen[bytes]:
-        """Start ``command`` where OVN's programs find what is on this node. ``options``: see :meth:`Spawner.start`."""
+        """Start ``command`` in this node's network namespace, with the OVS and OVN directories set to this node's.
+
+        ``options`` are passed to :meth:`Spawner.start`.
+        """
         places = {"RUNDIR": self.run, "LOGDIR": self.log, "DBDIR": self.databases}
         environment = {f"{of}_{name}": str(path) for of in ("OVS", "OVN") for name, path in places.items()}
         environment |= variables or {}
@@ -93,16 +96,16 @@ class Host(BaseMachine):
             command, network=self.network.namespace(self.name), environment=environment, **options
         )
 
-    # -- what a client on this node would see ---------------------------------------------------------------------
+    # -- client connections from this node -----------------------------------------------------------------------------
 
     def local(self, db: Database, timeout: float) -> jsonrpc.Connection:
-        """A connection to this node's server. Raises OSError."""
+        """Connect to this node's server through its Unix socket. Raises OSError."""
         return jsonrpc.connect_unix(self.socket(db), timeout)
 
     def ask(self, db: Database, address: str, timeout: float) -> jsonrpc.ServerState | None:
-        """The ``_Server`` row of the server at ``address``, asked from this node within ``timeout`` real seconds.
+        """Query the ``_Server`` row of the server at ``address`` from this node, within ``timeout`` real seconds.
 
-        Raises OSError (ConnectionRefusedError, TimeoutError, ...) or :class:`jsonrpc.Refused`.
+        Raises :class:`jsonrpc.Refused`, or an OSError such as ConnectionRefusedError or TimeoutError.
         """
         deadline = time.monotonic() + timeout
         place = self.network.real(address)
@@ -129,7 +132,7 @@ class Host(BaseMachine):
         path = self.file(db)
         if not path.exists():
             return False
-        path.unlink()  # a server that has the file open goes on writing to the old one
+        path.unlink()  # Create a new file, because a running server keeps writing to the file that it has open.
         path.write_bytes(b"\0" * 4096)
         return True
 
@@ -154,7 +157,7 @@ class Host(BaseMachine):
     # -- faults -------------------------------------------------------------------------------------------------
 
     def _running(self) -> list[tuple[Database, int]]:
-        """Database and process id of the servers that run."""
+        """Return the database and process ID of each running server."""
         return [(db, process.pid) for db, process in self.servers.items() if process.poll() is None]
 
     def hamper(self, kind: FaultKind) -> bool:
@@ -193,16 +196,16 @@ class Processes:
         self.paused = False
 
     def start(self, command: Sequence[str], *, log: str) -> subprocess.Popen[bytes]:
-        """A daemon, whose output goes to the file ``log``. Raises :class:`Over` or OSError."""
-        if self._over:  # the file may be the next container's by now
+        """Start a daemon and redirect its output to the file ``log``. Raises :class:`Over` or OSError."""
+        if self._over:  # The log file may already belong to the next container.
             raise Over
         with (self._host.log / log).open("wb") as words:
             return self._add(command, stdout=words, stderr=words, directory=self._host.root)
 
     def tool(self, *command: str, patience: float | None = TOOL_LIMIT) -> Output:
-        """Run a tool and wait for its end, at most ``patience`` real seconds (None: without limit).
+        """Run a tool to completion, with a timeout of ``patience`` real seconds, or without one for None.
 
-        Raises :class:`Over` if the container is killed meanwhile.
+        Raises :class:`Over` if the container is killed in the meantime.
         """
         process = self._add(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE)
         out, error = output_of(process, patience)
@@ -214,7 +217,7 @@ class Processes:
         return Output(process.returncode, _text(out), _text(error))
 
     def kill(self) -> bool:
-        """SIGKILL all, stopped ones too, and wait until they are gone. Returns whether anything ran."""
+        """Kill all processes, including paused ones, and wait for them to exit. Return whether any were running."""
         with self._lock:
             self._over = True
             running = list(self._running.values())
@@ -227,8 +230,10 @@ class Processes:
         return bool(alive)
 
     def stop(self) -> None:
-        """Ask all processes to end, and kill the processes that still run after :data:`GRACE` seconds. More can be
-        started afterwards."""
+        """Send SIGTERM to all processes, and kill those that still run after :data:`GRACE` seconds.
+
+        Unlike after :meth:`kill`, new processes can be started afterwards.
+        """
         with self._lock:
             running = list(self._running.values())
             self._running.clear()
@@ -242,7 +247,7 @@ class Processes:
             process.wait()
 
     def pause(self, stop: bool) -> bool:
-        """SIGSTOP or SIGCONT to all; returns whether anything was changed."""
+        """Send SIGSTOP (if ``stop`` is true) or SIGCONT to all processes, and return whether their state changed."""
         with self._lock:
             alive = [process for process in self._running.values() if process.poll() is None]
             if not alive or self.paused == stop:

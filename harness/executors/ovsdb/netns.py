@@ -1,7 +1,7 @@
-"""A network namespace for each node, joined by a bridge in another one: needs root.
+"""A network with one namespace per node, connected by a bridge in a separate hub namespace. It requires root.
 
-The namespaces have no names, so the kernel removes them, with all links, when the last process and descriptor in them
-is gone. Nothing is made in the host's own namespace.
+The namespaces are anonymous, so the kernel deletes them and their links once no process or descriptor refers to them.
+Nothing is created in the host's own namespace.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ from harness.executors.ovsdb.packet_delay import QUEUE, DelayQueue
 from harness.executors.ovsdb.spawner import Spawner
 
 SUBNET = "10.88.0"
-"""Of the hub, and of nodes whose own addresses are IPv6."""
+"""The subnet for the hub, and for the IPv4 substitutes of IPv6 node addresses."""
 
 _RAFT = "-p tcp -m multiport --ports " + ",".join(str(database.raft_port) for database in DATABASES)
 _LOST = f"{_RAFT} -m statistic --mode nth --every 3 --packet 0 -j DROP"
@@ -29,15 +29,22 @@ _WAIT = f"-A INPUT {_RAFT} -j NFQUEUE --queue-num {QUEUE} --queue-bypass"
 
 
 class Namespaces(Network):
-    """Nodes have the ``addresses`` that somebody wants, as nobody else can see them; clients run in the hub."""
+    """A network of isolated namespaces, in which nodes can safely use the requested ``addresses``.
+
+    Clients run in the hub namespace.
+    """
 
     def __init__(self, spawner: Spawner, addresses: Sequence[str]) -> None:
-        """Raises OSError where namespaces or bridges can't be made. Without packet filters links can't be cut."""
+        """Create the hub. Raises OSError if namespaces or bridges cannot be created.
+
+        If packet filters are unavailable, the network works but does not support partitions.
+        """
         super().__init__()
         ours = (f"{SUBNET}.{number}" for number in range(1, 255))
         free = (address for address in ours if address not in addresses)
         hub = next(free)
-        self._others = {address: next(free) for address in addresses if ":" in address}  # filters are for IPv4
+        # The packet filters support only IPv4.
+        self._others = {address: next(free) for address in addresses if ":" in address}
         self._free = iter(addresses)
         self._spawner = spawner
         self._home = linux.own_network()
@@ -87,7 +94,7 @@ class Namespaces(Network):
 
     @cached_property
     def waits(self) -> bool:
-        """Whether delays and losses are possible: tried once, in the hub, with a rule of each kind and a queue."""
+        """Whether packet delay and loss are supported. This is tested once in the hub, with both rules and a queue."""
         try:
             self._table(CLIENT, [_LOSE, _WAIT])
             with linux.inside(self._inside[CLIENT], self._home):
@@ -149,13 +156,13 @@ class Namespaces(Network):
         self._waiting.clear()
 
     def _dropped(self, host: str) -> int:
-        """Packets that the rules of :meth:`lose` dropped where they arrived at ``host``."""
+        """Return the number of incoming packets that the rules of :meth:`lose` dropped on ``host``."""
         command = ["iptables", "-w", "-L", "INPUT", "-v", "-x", "-n"]
         words = self._spawner.run(command, network=self._inside[host]).splitlines()
         return sum(int(line.split()[0]) for line in words if "statistic" in line)
 
     def mangle(self, host: str, rules: Iterable[str]) -> None:
-        """Replace the rules of the last call for packets that arrive at ``host``."""
+        """Replace the mangle table's rules for incoming packets on ``host``."""
         table = "\n".join(["*mangle", ":INPUT ACCEPT [0:0]", *rules, "COMMIT", ""])
         self._spawner.run(["iptables-restore", "-w"], table, network=self._inside[host])
 
@@ -166,8 +173,7 @@ class Namespaces(Network):
 
     def close(self) -> None:
         self._stop_waiting()
-        # List the processes before the descriptors are closed: afterwards the kernel may give a namespace's inode to a
-        # new one.
+        # List the processes before closing the descriptors, because the kernel may then reuse a namespace's inode.
         self._left |= {pid: linux.start_ticks(pid) for pid in self.processes()}
         for descriptor in (*self._inside.values(), self._home):
             with contextlib.suppress(OSError):
@@ -176,7 +182,10 @@ class Namespaces(Network):
         self._home = -1
 
     def _filter(self, hosts: set[str]) -> None:
-        """Drop packets where they arrive, so that the sender gets no error, as with a broken path."""
+        """Rebuild the filter rules of ``hosts``.
+
+        Packets are dropped at the receiver, so that the sender gets no error, as with a real network failure.
+        """
         for host in sorted(hosts):
             rules: list[str] = []
             for (sender, to), port in self._cut:
@@ -199,5 +208,5 @@ class Namespaces(Network):
 
 
 def _up(address: str, device: str) -> tuple[str, ...]:
-    """Every other address is reached directly, whatever its subnet."""
+    """Return the ``ip`` commands that configure ``device`` to reach all addresses directly, in any subnet."""
     return f"link set {device} up", f"address add {address}/32 dev {device}", f"route replace default dev {device}"

@@ -1,4 +1,4 @@
-"""The nodes' network, whichever way their addresses are made."""
+"""The base class for the nodes' network, and its loopback implementation."""
 
 from __future__ import annotations
 
@@ -19,90 +19,96 @@ from harness.executors.base_runtime import Pair
 
 
 class Network:
-    """Hosts are the nodes and the client, by name. As it is here, all are in our own network namespace, where no link
-    can be cut.
+    """The network that connects the nodes and the client, which are identified by name.
 
-    Nodes have the addresses that somebody wants; where servers can't have these, they get others, and nobody sees that:
-    :meth:`real` and :meth:`shown` translate what goes to programs and what they say.
+    In this base class, all hosts share the current network namespace, so partitions are not supported.
+
+    Users always see the node addresses that they requested. If the servers cannot use those addresses, they get
+    substitutes. :meth:`real` translates the input of programs, and :meth:`shown` translates their output.
     """
 
     partitions = False
-    """Whether :meth:`cut`, and silence of a node without power, are possible."""
+    """Whether :meth:`cut` is supported, and whether a powered-off node can drop packets instead of refusing
+    connections.
+    """
 
     def __init__(self) -> None:
         self._others: dict[str, str] = {}
-        """Address that somebody sees -> the one that a server has in its place."""
+        """The substitute addresses, as displayed address -> address that the server uses."""
 
     def real(self, text: str) -> str:
-        """``text`` with the addresses that servers really have."""
+        """Return ``text`` with the displayed addresses replaced by those that the servers use."""
         return _replaced(text, self._others)
 
     def shown(self, text: str) -> str:
-        """The reverse."""
+        """Return ``text`` with the servers' actual addresses replaced by the displayed addresses."""
         return _replaced(text, {real: shown for shown, real in self._others.items()})
 
     @property
     def waits(self) -> bool:
-        """Whether :meth:`delay` and :meth:`lose` are possible."""
+        """Whether :meth:`delay` and :meth:`lose` are supported."""
         return False
 
     def add(self, host: str) -> str:
-        """Connect a new node; returns its address."""
+        """Connect a new node and return its address."""
         raise NotImplementedError
 
     def readdress(self, host: str, address: str) -> None:
-        """Give a node, which has no power now, another address of the same subnet."""
+        """Assign another address in the same subnet to a powered-off node."""
 
     def namespace(self, host: str) -> int | None:
-        """The descriptor of the network namespace that the host's processes run in; None: ours."""
+        """Return the file descriptor of the host's network namespace, or None for the current namespace."""
         return None
 
     def socket(self, host: str) -> socket.socket:
-        """A new TCP socket that sends from ``host``."""
+        """Create a TCP socket that sends from ``host``."""
         return socket.socket(socket.AF_INET, socket.SOCK_STREAM)
 
     def link(self, host: str, up: bool) -> None:
-        """Plug or unplug a node's cable. Without partitions a node that has no power refuses connections instead."""
+        """Set a node's link up or down. Without partition support, a powered-off node refuses connections instead."""
 
     def cut(self, pairs: Iterable[Pair], port: int | None = None) -> bool:
-        """Silently drop what each sender sends to its receiver, or only what belongs to TCP connections with ``port``,
-        besides what is cut already; whether that is new."""
+        """Silently drop traffic from each sender to its receiver, and return whether anything changed.
+
+        If ``port`` is given, only TCP connections that use this port are affected. Existing partitions remain.
+        """
         raise BadInput("partitions need a network namespace for each node", todo="run as root")
 
     def lose(self, host: str) -> bool:
-        """Lose every third packet of raft that ``host`` sends or gets; whether that is new."""
+        """Drop every third Raft packet to or from ``host``, and return whether anything changed."""
         raise BadInput("loss needs a network namespace for each node", todo="run as root")
 
     def delay(self, host: str, late: tuple[float, ...]) -> bool:
-        """Hold packets of raft that ``host`` sends or gets for so many real seconds; a connection takes one of these
-        times, in turn. Whether that is new."""
+        """Delay Raft packets to and from ``host``, and return whether anything changed.
+
+        ``late`` lists delays in real seconds, which are assigned to connections in round-robin order.
+        """
         raise BadInput("delay needs a network namespace for each node", todo="run as root")
 
     def felt(self) -> int:
-        """How many packets were lost by :meth:`lose` or held by :meth:`delay` so far."""
+        """Return the number of packets that :meth:`lose` has dropped or :meth:`delay` has delayed so far."""
         return 0
 
     def rejoin(self, pairs: Iterable[Pair]) -> None:
-        """End the cuts of these pairs, where there are any."""
+        """Remove any partitions between the given pairs that cover all ports."""
 
     def heal(self) -> bool:
-        """End every cut, loss and delay; whether there was one."""
+        """Clear all partitions, packet loss and delays, and return whether any were active."""
         return False
 
     def mangle(self, host: str, rules: Iterable[str]) -> None:
-        """Rules (iptables-restore's, table mangle) for packets that arrive at ``host``, in place of the last ones."""
+        """Replace the mangle table's rules for incoming packets on ``host``. Rules use iptables-restore syntax."""
 
     def processes(self) -> list[int]:
-        """Processes in the network namespaces that were made; after :meth:`close`, the processes that were left
-        there."""
+        """Return the processes in this network's namespaces. After :meth:`close`, return those that were left there."""
         return []
 
     def close(self) -> None:
-        """Give everything back. Safe to call twice."""
+        """Release all resources. It is safe to call this twice."""
 
 
 def _replaced(text: str, names: Mapping[str, str]) -> str:
-    """``text`` with each address that is a key of ``names`` replaced by its value."""
+    """Return ``text`` with each address that is a key of ``names`` replaced by its value."""
     if not names:
         return text
     whole = [r"(?<![\w:])%s(?![\w:])" if ":" in one else r"(?<![\d.])%s(?!\.?\d)" for one in names]
@@ -115,10 +121,13 @@ _THIRD = range(256)
 
 
 class Loopback(Network):
-    """One /24 of 127.80.0.0 to 127.89.255.0 that no other run of this user has; a lock file holds it while we live."""
+    """A network that uses one /24 between 127.80.0.0 and 127.89.255.0.
+
+    A lock file reserves the subnet against this user's other runs until the network is closed.
+    """
 
     def __init__(self, addresses: Sequence[str]) -> None:
-        """Raises :class:`BadInput` when every subnet is taken."""
+        """Reserve a subnet. Raises :class:`BadInput` if all subnets are in use."""
         super().__init__()
         self._lock, self._subnet = _reserve()
         self._free = iter(addresses)
@@ -136,9 +145,9 @@ class Loopback(Network):
 
 
 def _reserve() -> tuple[FileLock, str]:
-    """Lock the first free subnet, beginning at one that depends on our pid, so that parallel runs seldom collide."""
+    """Lock and return a free subnet. The search starts at an offset based on the PID, to avoid collisions."""
     with warnings.catch_warnings():
-        warnings.simplefilter("ignore")  # it falls back to a directory of ours below /tmp
+        warnings.simplefilter("ignore")  # platformdirs warns when it falls back to a per-user directory under /tmp.
         directory = Path(user_runtime_path("ovnswap", ensure_exists=True))
     subnets = [f"127.{second}.{third}" for second in _SECOND for third in _THIRD]
     first = os.getpid() % len(subnets)
@@ -148,7 +157,7 @@ def _reserve() -> tuple[FileLock, str]:
             lock.acquire(timeout=0)
         except Timeout:
             continue
-        # No server may listen there: other users' runs keep their locks elsewhere.
+        # Check that no server is listening in the subnet, because other users keep their lock files elsewhere.
         with socket.socket() as probe, suppress(OSError):
             probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
             probe.bind((f"{subnet}.{FIRST_ADDRESS_OCTET}", 6641))

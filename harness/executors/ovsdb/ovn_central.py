@@ -1,4 +1,4 @@
-"""An ovn-central container: carries out the start script's requests with real tools and servers on one node."""
+"""An ovn-central container that executes the start script's requests with real tools and servers on one node."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ from harness.executors.ovsdb.network import Network
 from harness.executors.ovsdb.spawner import Spawner
 
 SERVER_STARTS_WITHIN = 15.0
-"""Real seconds until a server answers on its control socket."""
+"""The timeout for a new server to respond on its control socket, in real seconds."""
 
 _LOOK_AGAIN = 0.005
 _STAMP = re.compile(r"^\S+Z\|\d+\|")
@@ -42,7 +42,7 @@ def schema(db: Database) -> Path:
 
 
 def server_command(host: Host, db: Database) -> list[str]:
-    """The command line of an ovsdb-server for one database. It does not detach, so that it stays our child."""
+    """Return the ovsdb-server command line for one database. It omits --detach, so the server stays a child process."""
     name = f"ovsdb-server-{db}"
     return [
         "ovsdb-server",
@@ -56,7 +56,7 @@ def server_command(host: Host, db: Database) -> list[str]:
 
 
 def northd_command(host: Host, addresses: tuple[str, ...]) -> list[str]:
-    """ovn-northd with connections to ``addresses``, or to the local sockets when there are none."""
+    """Return the ovn-northd command line that connects to ``addresses``, or to the local sockets if there are none."""
     connections = {
         db: ",".join(raft_address(a, db.client_port) for a in addresses) or f"unix:{host.socket(db)}" for db in Database
     }
@@ -71,9 +71,9 @@ def northd_command(host: Host, addresses: tuple[str, ...]) -> list[str]:
 
 
 def await_started(process: subprocess.Popen[bytes], control: Path, words: Path) -> str:
-    """Wait until a new server answers; returns "", or its last words if it has ended.
+    """Wait until a new server responds. Return "" on success, or an error message if it exits or times out.
 
-    A daemon answers on its control socket from its main loop, so its files are open by then.
+    A daemon serves its control socket from its main loop, so a response means that its files are open.
     """
     deadline = time.monotonic() + SERVER_STARTS_WITHIN
     while time.monotonic() < deadline:
@@ -89,7 +89,7 @@ def await_started(process: subprocess.Popen[bytes], control: Path, words: Path) 
 
 
 def _last_words(words: Path) -> str:
-    """What a server printed before it ended, without time stamps and warnings."""
+    """Return a server's final output without timestamped log lines, or those lines if there is nothing else."""
     try:
         lines = words.read_text(encoding="utf-8", errors="replace").splitlines()
     except OSError:
@@ -99,30 +99,34 @@ def _last_words(words: Path) -> str:
 
 
 LOOK_AGAIN = 0.2
-"""Cluster seconds between two checks of something that waits for a server."""
+"""The poll interval while waiting for a server, in cluster seconds."""
 
 QUICK = 1.0
-"""Real seconds for a question to a local server, which takes milliseconds if the server answers at all."""
+"""The timeout for a query to a local server, in real seconds. A responsive server takes only milliseconds."""
 
 STARTS_WITHIN = 20.0
-"""Real seconds that the start script may take on a busy machine. Its programs are no faster when the cluster's clock
-is: a liveness probe that only counts cluster time would kill them again and again."""
+"""The startup grace period for the start script on a busy machine, in real seconds. Its programs do not speed up with
+the cluster clock, so a liveness probe based only on cluster time would kill them repeatedly.
+"""
 
 SHORTEST_ELECTION = 100
-"""Milliseconds; ovsdb-tool takes no shorter election timer (ovsdb/raft.c)."""
+"""The minimum election timer that ovsdb-tool accepts, in milliseconds (ovsdb/raft.c)."""
 
 SHORTEST_PROBE = 1000
-"""Milliseconds; ovn-northd takes no shorter probe interval."""
+"""The minimum probe interval that ovn-northd accepts, in milliseconds."""
 
 NORTHD_PROBE = 5000
-"""Milliseconds of cluster time; OVN_NORTHD_PROBE_INTERVAL as shipped."""
+"""The default value of OVN_NORTHD_PROBE_INTERVAL, in cluster milliseconds."""
 
 _LINE = re.compile(r"^(Status|Role): (.*)$", re.MULTILINE)
 
 
 @dataclass(frozen=True, slots=True)
 class Environment:
-    """What all nodes share. ``directory`` is the run directory, ``election_timer_ms`` in cluster milliseconds."""
+    """The resources and settings that all nodes share.
+
+    ``directory`` is the run directory. ``election_timer_ms`` is in cluster milliseconds.
+    """
 
     directory: Path
     network: Network
@@ -134,7 +138,7 @@ class Environment:
 
 
 class Container(BaseContainer[Host]):
-    """One run of an ovn-central container. Everything that blocks runs on ``workers``."""
+    """One run of an ovn-central container. Blocking operations run on background threads."""
 
     def __init__(self, machine: Host, pod: Pod, exited: Callable[[int], None], site: Environment) -> None:
         super().__init__(machine, pod, site.profile, site.clock, exited)
@@ -147,7 +151,7 @@ class Container(BaseContainer[Host]):
 
     @property
     def starting(self) -> bool:
-        """Whether the start script is still at work, and has not had its time yet."""
+        """Whether the start script is still running and within its grace period."""
         return not self.serving and time.monotonic() - self._began < STARTS_WITHIN
 
     def stop(self) -> None:
@@ -166,7 +170,7 @@ class Container(BaseContainer[Host]):
     # -- probes and the leader checker --------------------------------------------------------------------------
 
     def healthy(self, limit: float) -> bool:
-        """The result of ovn-healthcheck.sh within ``limit`` real seconds. Blocks."""
+        """Return whether ovn-healthcheck.sh would succeed. Blocks for up to ``limit`` real seconds per database."""
         return central_healthy({db.value: self._facts(db, limit) for db in DATABASES}, self._profile)
 
     def _facts(self, db: Database, limit: float) -> HealthFacts | None:
@@ -178,8 +182,10 @@ class Container(BaseContainer[Host]):
         return HealthFacts(lines.get("Status", ""), lines.get("Role", ""))
 
     def flags(self) -> LeaderFlags | None:
-        """The leadership of this node's servers and northd, as the leader checker sees it; None if it can't look.
-        Blocks."""
+        """Return the leadership flags of this node's servers and northd, as the leader checker sees them.
+
+        This call blocks. It returns None if the flags cannot be queried.
+        """
         if not self.serving or self.over:
             return None
         try:
@@ -194,7 +200,7 @@ class Container(BaseContainer[Host]):
             return server_state(connection, db, QUICK)
 
     def peers(self, database: Database) -> Peers:
-        """Blocks."""
+        """Query the other addresses in NODE_IPS for leaders, and the local server for its member count. This blocks."""
         limit = script.QUERY_TIMEOUT * self._scale
         others = [ip for ip in split_list(self.pod.env.get("NODE_IPS", "")) if ip != self.machine.address]
         leaders = tuple(ip for ip in others if self._ask_leader(ip, database, limit) is script.LeaderAnswer.LEADER)
@@ -225,7 +231,7 @@ class Container(BaseContainer[Host]):
                 write = functools.partial(self._set_version_compatibility, addresses, value)
                 self._site.workers.run(lambda: self._in_background(write, answer))
             case script.WriteGlobal():
-                # It may wait for ever, so it gets no worker.
+                # This request can block indefinitely, so it gets its own thread instead of a worker.
                 threading.Thread(target=self._in_background, args=(self._write_global, answer), daemon=True).start()
             case _:
                 self._site.workers.run(lambda: self._in_background(functools.partial(self._do, request), answer))
@@ -244,7 +250,7 @@ class Container(BaseContainer[Host]):
     def _do(self, request: script.Request) -> object:
         if self.over:
             raise Over
-        db = Database(getattr(request, "db", "nb"))  # some requests are about no database
+        db = Database(getattr(request, "db", "nb"))  # Some requests do not refer to a database.
         path = self.machine.header(db) if getattr(request, "header", False) else self.machine.file(db)
         aside = path.with_name(f"{path.name}.backup-{time.time_ns()}")
         match request:
@@ -260,7 +266,7 @@ class Container(BaseContainer[Host]):
                 with contextlib.suppress(FileNotFoundError):
                     path.rename(aside)
             case script.FixCluster():
-                return False  # the stock ovsdb-tool has no fix-cluster
+                return False  # The upstream ovsdb-tool has no fix-cluster command.
             case script.CreateCluster():
                 return self._create_cluster(db, schema(db))
             case script.CreateStandalone():
@@ -298,7 +304,8 @@ class Container(BaseContainer[Host]):
         if log.format is log_files.Format.STANDALONE:
             return script.DatabaseFile(script.FileKind.STANDALONE, header=header)
         verdict = self.processes.tool("ovsdb-tool", "check-cluster", str(path))
-        birth = self.processes.tool("stat", "-c", "%.6W", str(path))  # of the inode; 0 where that is not known
+        # %W is the inode's birth time, or 0 if that is unknown.
+        birth = self.processes.tool("stat", "-c", "%.6W", str(path))
         born = float(birth.out) if birth.code == 0 else 0.0
         return script.DatabaseFile(
             script.FileKind.CLUSTERED,
@@ -329,7 +336,7 @@ class Container(BaseContainer[Host]):
         return error
 
     def _want_ids(self, db: Database) -> None:
-        """Put the ids that the lab was asked for into a new file."""
+        """Apply the configured ID prefixes to a newly created database file."""
         if self.machine.first_ids and (made := log_files.read(self.machine.file(db))) is not None:
             drawn = {f"{db} server": made.sid, f"{db} cluster": made.cid}
             ids = {one: self.machine.made_id(what, one) for what, one in drawn.items() if one}
@@ -386,8 +393,10 @@ class Container(BaseContainer[Host]):
         return tuple(found)
 
     def _await_connected(self, db: Database, deadline: float, answer: Answer) -> None:
-        """Wait for the server to be connected, by a timer: a joining server may take any time, and must not occupy a
-        thread."""
+        """Poll with a timer until the server is connected or the deadline passes.
+
+        Joining can take a long time, so the wait must not occupy a worker thread.
+        """
 
         def look() -> bool:
             try:
@@ -417,7 +426,7 @@ class Container(BaseContainer[Host]):
         return _error(self.processes.tool(*nbctl, "set", "NB_Global", ".", f"options:version_compatibility={value}"))
 
     def _write_global(self) -> None:
-        """Run ``init``, which makes the one row of each database, and set probe intervals in scaled time."""
+        """Run ``init`` to create each database's global row, and set northd's probe interval in scaled time."""
         probe = max(SHORTEST_PROBE, round(NORTHD_PROBE * self._scale))
         options = ("set", "NB_Global", ".", f"options:northd_probe_interval={probe}")
         nb, sb = (f"--db=unix:{self.machine.socket(db)}" for db in DATABASES)

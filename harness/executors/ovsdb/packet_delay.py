@@ -1,8 +1,8 @@
-"""Delays packets by a netfilter queue, where the kernel has no netem.
+"""Delay packets with a netfilter queue, which also works on kernels without netem.
 
-The kernel's ``NFQUEUE`` hands each packet of a rule to this process and waits for its verdict (libnetfilter_queue's
-protocol over netlink, linux/netfilter/nfnetlink_queue.h). Every packet is accepted after a while, so that nothing is
-lost, and packets of one connection keep their order.
+``NFQUEUE`` passes each matching packet to this process and waits for a verdict. The protocol is that of
+libnetfilter_queue over netlink (linux/netfilter/nfnetlink_queue.h). Every packet is accepted after its delay, so none
+is lost, and the packets of one connection stay in order.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ import time
 from collections.abc import Callable, Iterator
 
 QUEUE = 1
-"""Number of the queue; each namespace has its own numbers."""
+"""The netfilter queue number. Each network namespace has its own set of queues."""
 
 _NETLINK_NETFILTER = 12
 _SUBSYSTEM = 3 << 8
@@ -26,24 +26,25 @@ _PACKET, _VERDICT, _CONFIG = (_SUBSYSTEM | number for number in range(3))
 _REQUEST, _ACKNOWLEDGE = 1, 4
 _BIND, _COPY_PACKET, _ACCEPT = 1, 2, 1
 _HEADERS = 60 + 20
-"""Bytes that are read of each packet: the longest IP header, and TCP's ports."""
+"""The number of bytes to read from each packet, enough for the longest IP header and the TCP ports."""
 
 DelayOf = Callable[[tuple[int, int]], float]
-"""Real seconds by which packets between these two TCP ports are late."""
+"""A function that returns the delay for packets between two TCP ports, in real seconds."""
 
 
 def ports_of(packet: bytes) -> tuple[int, int]:
-    """(source, destination) port of an IPv4 TCP packet."""
+    """Return the source and destination ports of an IPv4 TCP packet."""
     length = (packet[0] & 15) * 4
     source, target = struct.unpack_from("!HH", packet, length)
     return source, target
 
 
 class DelayQueue:
-    """Delays packets that the rules of the current network namespace send to :data:`QUEUE` by ``delay_of`` seconds.
+    """A thread that delays the packets sent to :data:`QUEUE` by the time that ``delay_of`` returns.
 
-    Make it in the namespace, as the socket belongs to it; it works in a thread until :meth:`stop`. Raises OSError where
-    the kernel has no such queue. ``counted`` is the number of packets that were delayed.
+    Create it inside the target network namespace, because its socket belongs to that namespace. It runs until
+    :meth:`stop`. The constructor raises OSError if the kernel lacks NFQUEUE support. ``counted`` is the number of
+    delayed packets.
     """
 
     def __init__(self, delay_of: DelayOf) -> None:
@@ -64,7 +65,7 @@ class DelayQueue:
         self._thread.start()
 
     def stop(self) -> None:
-        """Release all packets. Safe to call twice."""
+        """Release all queued packets and stop the thread. It is safe to call this twice."""
         with contextlib.suppress(OSError):
             self._wake.send(b"x")
         self._thread.join()
@@ -104,7 +105,7 @@ class DelayQueue:
             part.close()
 
     def _take(self) -> None:
-        with contextlib.suppress(OSError):  # ENOBUFS: the kernel had to drop some packets, which TCP sends again
+        with contextlib.suppress(OSError):  # ENOBUFS means that the kernel dropped packets, which TCP retransmits.
             for kind, payload in _messages(self._socket.recv(1 << 20)):
                 if kind == _PACKET:
                     self._queue(dict(_attributes(payload[4:])))

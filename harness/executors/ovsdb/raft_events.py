@@ -1,6 +1,6 @@
-"""Follows the files of real servers while these write: what is new since the last look, as events.
+"""Tail the database files of real servers, and convert new records to Raft events.
 
-A file is held open, so that what a server still writes to one that was removed or replaced is read too.
+Each file is kept open, so that a server's writes to a deleted or replaced file are read too.
 """
 
 from __future__ import annotations
@@ -20,14 +20,14 @@ from harness.executors.sim.raft_events import FACTS, begun
 
 
 class Files:
-    """The files of all nodes. Events of one file are in order; between files the order is not known."""
+    """A reader for all nodes' database files. Events are ordered within a file, but not across files."""
 
     def __init__(self, machines: ContainerRuntime) -> None:
         self._machines = machines
         self._followed: dict[tuple[str, Database], Followed] = {}
 
     def news(self, at: float) -> Iterator[RaftEvent]:
-        """What came since the last call; ``at`` is now, in cluster seconds."""
+        """Yield the events since the last call. ``at`` is the current time in cluster seconds."""
         for node, host in self._machines.hosts.items():
             for database in DATABASES:
                 if (node, database) not in self._followed:
@@ -40,7 +40,7 @@ class Files:
 
 
 class Followed:
-    """One database of one node, whatever file lies there."""
+    """A reader for one database on one node. It follows the path when the file is replaced."""
 
     def __init__(self, database: Database, node: str, path: Path) -> None:
         self._database = database
@@ -51,10 +51,10 @@ class Followed:
         self._source: Source | None = None
 
     def news(self, at: float) -> Iterator[RaftEvent]:
-        """What came since the last call; the first time the whole file."""
+        """Yield the events since the last call. The first call reads the whole file."""
         if self._open is not None:
             if os.fstat(self._open.fileno()).st_size < self._open.tell():
-                self.close()  # before it has joined, the whole file is written anew
+                self.close()  # A server that has not yet joined rewrites its whole file.
             else:
                 for record in records(self._read()):
                     if (fact := FACTS[type(record)](record)) is not None and self._source is not None:
@@ -75,7 +75,7 @@ class Followed:
         return self._open is None or os.fstat(self._open.fileno()).st_ino != found.st_ino
 
     def _read(self) -> list[Body]:
-        """Whole records that were appended. Nothing after a damaged one is read, as servers do it too."""
+        """Return the complete records appended since the last read. Like a server, stop at a damaged record."""
         assert self._open is not None, "somebody has opened it"
         self._rest += self._open.read()
         found, damage = scan(self._rest)
@@ -83,7 +83,7 @@ class Followed:
         return found
 
     def _begin(self, at: float) -> Iterator[RaftEvent]:
-        """Another file is there now: a new server's, or the same server's after a snapshot."""
+        """Open the file that is now at the path. It belongs to a new server, or to the same server after a snapshot."""
         self.close()
         try:
             self._open = self._path.open("rb")
@@ -92,7 +92,7 @@ class Followed:
         try:
             first, *others = self._read()
             header = header_from(first.members)
-        except ValueError:  # not complete yet, or not a clustered database
+        except ValueError:  # The file is still incomplete, or is not a clustered database.
             self.close()
             return
         source = Source(self._database, self._node, header.sid)

@@ -1,4 +1,4 @@
-"""Checks that this machine has what the backend needs."""
+"""Check that this machine has the programs that the ovsdb backend requires."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ import shutil
 import subprocess
 
 LOOPBACK_VARIABLE = "OVNSWAP_LOOPBACK"
-"""Set to 1 to use addresses of 127.0.0.0/8 even as root."""
+"""The environment variable that, if set to 1, selects addresses in 127.0.0.0/8 even for root."""
 
 _PROGRAMS = {
     "ovsdb-server": "openvswitch-common",
@@ -24,7 +24,7 @@ _NETWORK_PROGRAMS = {"ip": "iproute2", "iptables-restore": "iptables"}
 
 
 def missing() -> str | None:
-    """What the backend ``ovsdb`` lacks here, with the line that installs it; None if it can run."""
+    """Return a message with the missing programs and the command to install them, or None if the backend can run."""
     wanted = {**_PROGRAMS, **(_NETWORK_PROGRAMS if may_use_namespaces() else {})}
     lacking = [program for program in wanted if shutil.which(program, path=search_path()) is None]
     if not lacking:
@@ -34,17 +34,17 @@ def missing() -> str | None:
 
 
 def search_path() -> str:
-    """PATH with the directories of system programs, which an ordinary user's lacks on Debian."""
+    """Return PATH extended with the sbin directories, which a regular user's PATH omits on Debian."""
     return os.pathsep.join(filter(None, (os.environ.get("PATH", ""), "/usr/local/sbin", "/usr/sbin", "/sbin")))
 
 
 def may_use_namespaces() -> bool:
-    """Whether to try: even root may lack the right, as in most containers."""
+    """Return whether to try network namespaces. Creating them can still fail for root, as in most containers."""
     return os.geteuid() == 0 and os.environ.get(LOOPBACK_VARIABLE, "") != "1"
 
 
 def ovs_release() -> str:
-    """The release of the ovsdb-server that will run; "" if it does not say."""
+    """Return the version of the installed ovsdb-server, or "" if it cannot be determined."""
     program = shutil.which("ovsdb-server", path=search_path()) or "ovsdb-server"
     words = subprocess.run([program, "--version"], capture_output=True, text=True, check=False).stdout
     match = re.search(r"\(Open vSwitch\) (\d+(?:\.\d+)*)", words)

@@ -1,7 +1,7 @@
-"""Run directories, and the removal of directories that dead runs have left.
+"""Create run directories, and clean up those of runs that were killed.
 
-A directory's name says which process owns it (pid namespace, pid, start time). A run that was killed leaves its
-directory, which the next run removes, together with processes that still carry its mark.
+A directory's name identifies its owner by PID namespace, PID and start time. The next run removes a directory whose
+owner has exited, and kills the processes whose ``OVNSWAP_RUN`` variable still names it.
 """
 
 from __future__ import annotations
@@ -21,29 +21,29 @@ from harness.executors.ovsdb.spawner import RUN_VARIABLE
 KEPT = "kept"
 _NAME = re.compile(r"ovnswap-(?P<pidns>\d+)-(?P<pid>\d+)-(?P<start>\d+)-\w+")
 _LONGEST_BASE = 48
-"""Longer temporary directories leave no room for socket names (107 bytes)."""
+"""The maximum length of the base directory's path. Socket paths under it must fit in 107 bytes."""
 
 
 def base() -> Path:
-    """Where run directories lie: the temporary directory, or /tmp if that one's name is too long for sockets."""
+    """Return the parent of the run directories: the temporary directory, or /tmp if that is too long for sockets."""
     usual = tempfile.gettempdir()
     return Path(usual if len(usual) <= _LONGEST_BASE else "/tmp")
 
 
 def make_run_directory() -> Path:
-    """A new directory that belongs to this process."""
+    """Create and return a run directory that this process owns."""
     pid = os.getpid()
     prefix = f"ovnswap-{linux.pid_namespace()}-{pid}-{linux.start_ticks(pid)}-"
     return Path(tempfile.mkdtemp(prefix=prefix, dir=base()))
 
 
 def keep(directory: Path) -> None:
-    """Mark ``directory`` so that later runs leave it and its processes alone."""
+    """Mark ``directory`` so that later runs do not remove it or kill its processes."""
     (directory / KEPT).touch()
 
 
 def sweep() -> tuple[Path, ...]:
-    """Remove what dead runs of this user left behind; returns the directories."""
+    """Remove this user's abandoned run directories and their processes, and return the removed paths."""
     removed = []
     for directory in sorted(base().glob("ovnswap-*")):
         if _abandoned(directory):
@@ -53,8 +53,10 @@ def sweep() -> tuple[Path, ...]:
 
 
 def remove(directory: Path) -> None:
-    """Kill the processes that carry the mark of ``directory``, then remove it. Raises ValueError for any other
-    directory than that of a run: nothing else may ever be removed here."""
+    """Kill the processes of a run, then remove its directory.
+
+    Raises ValueError if ``directory`` is not named like a run directory, so that nothing else can be deleted.
+    """
     if _NAME.fullmatch(directory.name) is None:
         raise ValueError(f"{str(directory)!r} is no directory of a run")
     kill_marked(directory)
@@ -62,7 +64,7 @@ def remove(directory: Path) -> None:
 
 
 def kill_marked(directory: Path) -> None:
-    """SIGKILL every process of a run and wait until they are gone. Reaps this process's own children."""
+    """Send SIGKILL to every process of a run, and wait up to five seconds for them to exit."""
     deadline = time.monotonic() + 5.0
     while (pids := marked(directory)) and time.monotonic() < deadline:
         for pid in pids:
@@ -72,7 +74,7 @@ def kill_marked(directory: Path) -> None:
 
 
 def marked(directory: Path) -> list[int]:
-    """Processes of a run that still live."""
+    """Return the IDs of a run's live processes."""
     return linux.processes_with(RUN_VARIABLE, str(directory))
 
 

@@ -1,7 +1,7 @@
-"""Starts every process from one thread that lives as long as the run.
+"""Start all child processes from one thread that lives as long as the run.
 
-A child's parent-death signal is tied to the thread that started it, and a child inherits that thread's network
-namespace: so one thread does all of it, and the children die with us even if we are killed.
+A child's parent-death signal is tied to the thread that started it, and the child inherits that thread's network
+namespace. With one long-lived thread, the children die when this process does, even if it is killed.
 """
 
 from __future__ import annotations
@@ -21,16 +21,19 @@ from harness.executors.ovsdb.clock import ask
 from harness.executors.ovsdb.requirements import search_path
 
 RUN_VARIABLE = "OVNSWAP_RUN"
-"""The environment variable that names the run directory; every child has it."""
+"""The environment variable that names the run directory. It is set for every child process."""
 
 
 class Spawner:
-    """``mark`` is the value of :data:`RUN_VARIABLE`; with ``outlive`` children survive this process."""
+    """A thread that starts child processes.
+
+    ``mark`` is the value of :data:`RUN_VARIABLE`. With ``outlive``, the children keep running after this process exits.
+    """
 
     def __init__(self, mark: str, *, outlive: bool = False) -> None:
         self._environment = {**os.environ, "PATH": search_path(), RUN_VARIABLE: mark, "LC_ALL": "C.UTF-8"}
         self.real: Callable[[str], str] = str
-        """Translates each word of a command, and each variable, before a program gets them."""
+        """A function that is applied to each argument and each extra environment value before a program starts."""
         self._prefix = () if outlive else ("setpriv", "--pdeathsig", "KILL", "--")
         self._orders: queue.SimpleQueue[Callable[[], None] | None] = queue.SimpleQueue()
         self._home: int | None = None
@@ -48,8 +51,10 @@ class Spawner:
         stderr: int | IO[Any] = subprocess.DEVNULL,
         directory: Path | None = None,
     ) -> subprocess.Popen[bytes]:
-        """Start ``command`` in the network namespace ``network`` (descriptor; None: ours), in a session of its own, so
-        that Ctrl-C in a terminal does not reach it. Raises OSError."""
+        """Start ``command`` in a new session, so that Ctrl-C in the terminal does not reach it. Raises OSError.
+
+        ``network`` is the file descriptor of a network namespace, or None for the current namespace.
+        """
 
         def order() -> subprocess.Popen[bytes]:
             with linux.inside(network, self._home if network is not None else None):
@@ -61,7 +66,7 @@ class Spawner:
                     cwd=directory,
                     env={**self._environment, **{name: self.real(text) for name, text in (environment or {}).items()}},
                     start_new_session=True,
-                    restore_signals=False,  # SIGXFSZ stays ignored, so that write(2) fails on a full disk
+                    restore_signals=False,  # Keep SIGXFSZ ignored, so that write(2) fails on a simulated full disk.
                 )
 
         started: Future[subprocess.Popen[bytes]] = Future()
@@ -73,8 +78,10 @@ class Spawner:
         return started.result()
 
     def run(self, command: Sequence[str], text: str = "", *, network: int | None = None) -> str:
-        """Run a command to its end with ``text`` as input; returns what it prints. Raises OSError with its words if it
-        fails."""
+        """Run a command with ``text`` as its input, and return its output.
+
+        Raises OSError with the command's error output if it fails.
+        """
         pipe = subprocess.PIPE
         process = self.start(command, network=network, stdin=pipe, stdout=pipe, stderr=pipe)
         out, complaint = process.communicate(text.encode(), timeout=30)
@@ -83,7 +90,7 @@ class Spawner:
         return out.decode(errors="replace")
 
     def stop(self) -> None:
-        """End the thread, and with it children that still run (unless they may outlive us). Safe to call twice."""
+        """Stop the thread, which kills the remaining children unless ``outlive`` is set. Safe to call twice."""
         self._orders.put(None)
         self._thread.join()
 
@@ -98,7 +105,7 @@ class Spawner:
 
 
 def output_of(process: subprocess.Popen[bytes], patience: float | None) -> tuple[bytes, bytes]:
-    """What it prints and complains of. It is killed after ``patience`` real seconds."""
+    """Return the process's stdout and stderr. The process is killed after ``patience`` real seconds."""
     try:
         return process.communicate(timeout=patience)
     except subprocess.TimeoutExpired:

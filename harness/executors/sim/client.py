@@ -1,4 +1,4 @@
-"""A simulated client that writes marker rows to nb one at a time, and polls sb for northd's copies of them."""
+"""A simulated client that inserts marker rows into nb one at a time, and polls sb for northd's copies of them."""
 
 from __future__ import annotations
 
