@@ -1,4 +1,4 @@
-"""The ``ovnswap`` command: subcommands, and how everything that can go wrong ends."""
+"""The top-level ``ovnswap`` command. It loads the subcommands and maps errors to messages and exit codes."""
 
 from __future__ import annotations
 
@@ -25,10 +25,10 @@ from harness.errors import ExitCode, OvnswapError, WaitTimeout
 from harness.util.signals import held
 
 BUG = 70
-"""Exit code for what should not happen: a defect of ovnswap (EX_SOFTWARE of sysexits.h)."""
+"""The exit code for an internal error in ovnswap (EX_SOFTWARE in sysexits.h)."""
 
 _CHOICE = "\n\t"
-"""What click puts before each choice of a missing argument."""
+"""The separator that click prints before each choice of a missing argument."""
 
 GROUPS = {
     "Look at a cluster": {
@@ -58,16 +58,18 @@ GROUPS = {
     "Practise": {"lab": "Practise on a simulated cluster, with your own kubectl."},
     "Set up the shell": {"completion": "Print the completion for bash, zsh or fish."},
 }
-"""The subcommands by what somebody wants, each with its line in ``ovnswap -h``."""
+"""The subcommands, grouped by task, with their summaries for ``ovnswap -h``."""
 
 COMMANDS = tuple(name for group in GROUPS.values() for name in group)
-"""The command NAME is the function ``NAME`` of
-``harness.cli.commands.NAME``, which is imported only when NAME is used: a command starts without the code of the
-others."""
+"""The names of all subcommands.
+
+Command NAME is the function ``NAME`` in ``harness.cli.commands.NAME``. Each module is imported on first use, so a
+command does not load the code of the others.
+"""
 
 
 VERBS = ("remove", "add", "replace", "repair", "readdress", "restore", "recover")
-"""What ``plan`` and ``apply`` do, and people type without them."""
+"""The verbs of ``plan`` and ``apply``, which users may mistake for top-level commands."""
 
 MEANT = {
     "plan remove NODE": ("remove-node", "delete", "drain", "kick", "rm"),
@@ -77,17 +79,17 @@ MEANT = {
     "resume": ("continue",),
     "status": ("get", "describe", "health", "list", "show"),
 }
-"""The commands that do what other tools have these words for."""
+"""The ovnswap commands to suggest for command names that users know from other tools."""
 
 
 class Application(click.Group):
-    """Ends with the exit codes of :class:`harness.errors.ExitCode`, and says why in one line."""
+    """The root command group. It reports errors in one line and exits with a :class:`harness.errors.ExitCode`."""
 
     def list_commands(self, ctx: click.Context) -> list[str]:
         return sorted({*COMMANDS, *self.commands})
 
     def get_command(self, ctx: click.Context, cmd_name: str) -> click.Command | None:
-        """The subcommand, imported on its first use (as "Lazily Loading Subcommands" in click's documentation)."""
+        """Return the subcommand, importing it on first use (see "Lazily Loading Subcommands" in click's docs)."""
         if cmd_name in COMMANDS and cmd_name not in self.commands:
             with held():
                 module = importlib.import_module(f"harness.cli.commands.{cmd_name}")
@@ -96,7 +98,7 @@ class Application(click.Group):
 
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
         ctx.meta[TYPED] = tuple(args)
-        # What people know from kubectl and helm: `help plan`, `version`, --dry-run without a value.
+        # Accept forms that are familiar from kubectl and helm: `help plan`, `version` and a bare --dry-run.
         if args[:1] == ["help"]:
             return super().parse_args(ctx, [*args[1:], "--help"])
         words = [
@@ -108,7 +110,7 @@ class Application(click.Group):
     def resolve_command(
         self, ctx: click.Context, args: list[str]
     ) -> tuple[str | None, click.Command | None, list[str]]:
-        """A verb alone is answered with the commands that may have been meant."""
+        """Resolve the subcommand, and suggest alternatives for a bare verb or an unknown name."""
         if args[0] in VERBS:
             typed = shlex.join(args)
             seen = f"{args[0]} alone says neither to plan it nor to do it"
@@ -122,16 +124,16 @@ class Application(click.Group):
         return super().resolve_command(ctx, args)
 
     def invoke(self, ctx: click.Context) -> Any:
-        """Time budgets count from here: a busy machine takes seconds to import a command."""
+        """Run the subcommand. Time budgets start here, because importing it can take seconds on a busy machine."""
         ctx.meta[BEGAN] = time.monotonic()
         try:
             return super().invoke(ctx)
-        except OvnswapError as error:  # it is printed when nobody knows any more which cluster it was
+        except OvnswapError as error:  # Complete its commands now, while the context still identifies the cluster.
             error.seen, error.why, error.todo = map(completed, (error.seen, error.why, error.todo))
             raise
 
     def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
-        """The list of subcommands, without importing them."""
+        """List the subcommands without importing them."""
         for title, commands in GROUPS.items():
             with formatter.section(title):
                 formatter.write_dl(list(commands.items()), col_max=12)
@@ -139,7 +141,7 @@ class Application(click.Group):
     def main(  # type: ignore[override]
         self, args: Sequence[str] | None = None, prog_name: str | None = None, **extra: Any
     ) -> NoReturn:
-        """Run the command line ``args`` and exit. Nothing is raised but SystemExit."""
+        """Run the command line ``args`` and exit. This raises only SystemExit."""
         extra["standalone_mode"] = False
         try:
             with stoppable():
@@ -150,12 +152,12 @@ class Application(click.Group):
 
 
 def _called() -> str:
-    """How the command is typed: kubectl runs its plugin ``kubectl-ovnswap``."""
+    """Return the program name, which is ``kubectl ovnswap`` when running as a kubectl plugin."""
     return "kubectl ovnswap" if Path(sys.argv[0]).name.startswith("kubectl-ovnswap") else "ovnswap"
 
 
 def _ended(error: BaseException) -> int:
-    """Say in one line what happened; returns the exit code."""
+    """Report ``error`` to the user and return the exit code for it."""
     match error:
         case OvnswapError():
             if error.__cause__ is not None:
@@ -235,13 +237,13 @@ def cli() -> None:
 
 
 def main() -> NoReturn:
-    """The entry point of the ``ovnswap`` command."""
-    gc.set_threshold(30_000)  # with Python's 700, garbage collection takes a tenth of a command's start
+    """Run the ``ovnswap`` command. This is its entry point."""
+    gc.set_threshold(30_000)  # With the default of 700, garbage collection takes a tenth of the startup time.
     cli.main()
 
 
 def complete_for_kubectl() -> NoReturn:
-    """The entry point of ``kubectl_complete-ovnswap``."""
+    """Print completions for kubectl. This is the entry point of ``kubectl_complete-ovnswap``."""
     from harness.cli.commands.completion import complete_for_kubectl
 
     complete_for_kubectl(cli)

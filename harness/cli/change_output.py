@@ -64,7 +64,7 @@ def confirm(plan: Plan, executor: KubernetesExecutor, yes: bool, until: str = ""
         say(line)
     if until:
         say(f"Of these steps it does only the first: it stops as soon as {until}.")
-    if yes or plan.refusals:  # refused plans end in the runner, with their reasons
+    if yes or plan.refusals:  # The runner rejects a refused plan and reports the reasons.
         return
     named = [target.node for target in (plan.old, plan.new) if target is not None and not is_ip(target.node)]
     name = next(iter(named), plan.target.node)
@@ -99,16 +99,16 @@ def print_result(context: click.Context, result: ChangeResult, how: Run) -> None
 
 
 def reporter_of(plan: Plan, control: RunControl, view: ClusterView, log: Path) -> Reporter:
-    """A picture on a terminal, lines elsewhere."""
+    """Return a live display on a terminal, or a line-based reporter otherwise."""
     console = progress_console()
-    if not may_redraw(console) or control.conditions.ask:  # nothing may be drawn over a question
+    if not may_redraw(console) or control.conditions.ask:  # A live display would overwrite prompts.
         return PlainReporter(say)
     awaited = [step.done_when(view) for step in plan.steps]
     return LiveReporter(console, plan, control, durations(plan, view).seconds, awaited, str(log))
 
 
 def conclude(context: click.Context, outcome: Outcome, how: Run) -> None:
-    """Print the result, draw the page, and end with the run's own error or exit code."""
+    """Print the outcome and write the HTML report if requested. If the run failed, raise its error or exit."""
     text = data.dump(outcome_data(outcome)) if how.form == "json" else completed("\n".join(outcome_lines(outcome)))
     with contextlib.suppress(ReaderGone):  # A closed pipe must not hide the run's exit code.
         deliver(text, how.path, folds=how.form != "json")

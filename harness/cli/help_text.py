@@ -1,4 +1,4 @@
-"""What a command's ``-h`` shows: two examples, and the options that are typed most; ``--help-all`` has the rest."""
+"""Help formatting. ``-h`` shows two examples and the most common options, and ``--help-all`` shows all options."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ CHANGES = {
     "restore": "restore nb.backup",
     "recover": "recover --gone master2 --gone master3",
 }
-"""An example of each change. It stands behind `plan`, `check` or others, and needs a cluster."""
+"""Example arguments for each verb. They follow a command such as ``plan`` or ``check``, and omit the cluster."""
 
 EXAMPLES = {
     "collect": (">collect.sh", "--redact cluster.txt"),
@@ -33,7 +33,7 @@ EXAMPLES = {
     "init": ("", "../runbooks"),
     "lab": ("cluster.txt", "--speed 5 -- sh plan.sh"),
 }
-"""Two examples of the arguments of each other command."""
+"""Two example argument lists for each command that does not take a verb."""
 
 _OF_ALL = "--with --gone --copy --database --from-kubernetes --backend --context --allow-cluster --help"
 FIRST = {
@@ -49,10 +49,10 @@ FIRST = {
     "gate": "--against --node --time-budget --controller --manifests --report --output --verbose",
     "lab": "--members --speed --game-day --report",
 }
-"""The options that ``-h`` explains, besides those of all commands. Commands that are not named show every option."""
+"""The options that ``-h`` shows in addition to the common ones. Commands that are not listed show all options."""
 
 ALL_HELP = "harness.all_help"
-"""In the ``meta`` of click's context: whether every option is to be explained."""
+"""The key in click's ``Context.meta`` that is set when all options should be shown."""
 
 
 def _show_all(context: click.Context, _parameter: click.Parameter, asked: bool) -> None:
@@ -66,7 +66,7 @@ _HELP_ALL = click.Option(["--help-all"], is_flag=True, is_eager=True, expose_val
 
 
 class SectionCommand(click.Command):
-    """``-h`` begins with examples, and has the options of :data:`FIRST`; ``--help-all`` has all, by sections."""
+    """A command whose ``-h`` shows examples and the options in :data:`FIRST`. ``--help-all`` shows all by section."""
 
     def get_params(self, ctx: click.Context) -> list[click.Parameter]:
         return [*super().get_params(ctx), _HELP_ALL]
@@ -115,7 +115,7 @@ class SectionGroup(SectionCommand, click.Group):
 
 
 def _command(context: click.Context) -> str:
-    """The name of the command whose options these are: ``plan`` for ``ovnswap plan remove``."""
+    """Return the name of the command that owns the options, for example ``plan`` for ``ovnswap plan remove``."""
     above = context.parent
     is_change = above is not None and above.parent is not None and "replace" in getattr(above.command, "commands", ())
     return (above if above is not None and is_change else context).command.name or ""

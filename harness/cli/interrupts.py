@@ -1,4 +1,4 @@
-"""Signals: the first one stops a run in order; a second one does not disturb the removal of a lab."""
+"""Signal handling. The first signal stops a run cleanly, and a second does not interrupt the removal of a lab."""
 
 from __future__ import annotations
 
@@ -10,13 +10,13 @@ from harness.cli.output import say
 from harness.util.signals import handled
 
 BEGAN = "harness.began"
-"""In the ``meta`` of click's context: when the command began, on the monotonic clock."""
+"""The key in click's ``Context.meta`` for the command's start time on the monotonic clock."""
 FORCED = 3
-"""Number of the signal that stops even the removal of a lab."""
+"""The number of signals after which even the removal of a lab is aborted."""
 
 
 def _stopping(heard: int) -> AbstractContextManager[None]:
-    """Handles the signals, of which ``heard`` were received before."""
+    """Return a context manager that handles signals as if ``heard`` of them had already been received."""
     numbers = count(heard + 1)
 
     def hear(_number: int, _frame: FrameType | None) -> None:
@@ -28,11 +28,13 @@ def _stopping(heard: int) -> AbstractContextManager[None]:
 
 
 def stoppable() -> AbstractContextManager[None]:
-    """While this is active, the first of :data:`SIGNALS` raises KeyboardInterrupt. The second only prints that the run
-    is stopping already; the third raises again."""
+    """Return a context manager in which the first of :data:`SIGNALS` raises KeyboardInterrupt.
+
+    The second signal only prints that the run is already stopping. The third raises again.
+    """
     return _stopping(0)
 
 
 def undisturbed() -> AbstractContextManager[None]:
-    """For the removal of a lab: the first signal only prints that it is being removed, the second one breaks it off."""
+    """Return a context manager for cleanup, in which the first signal prints a notice and the second aborts."""
     return _stopping(1)

@@ -1,4 +1,4 @@
-"""Output of all commands: data to stdout, messages to stderr; a closed pipe is no error."""
+"""Output for all commands. Data goes to stdout and messages to stderr. A closed pipe is not reported as an error."""
 
 from __future__ import annotations
 
@@ -23,15 +23,15 @@ if TYPE_CHECKING:
     from rich.console import Console
 
 NO_READER = 141
-"""Exit code when the reader of the output went away: what a shell says of a program that SIGPIPE ended."""
+"""The exit code if stdout's reader has closed the pipe. Shells report the same code for SIGPIPE."""
 
 
 AS_YAML = "harness.as_yaml"
-"""In the ``meta`` of click's context: results in JSON are printed as YAML."""
+"""The key in click's ``Context.meta`` that is set when JSON results should be printed as YAML."""
 
 
 TELL_EVERY = 5.0
-"""Seconds between two lines of progress, where a line can't be redrawn."""
+"""The seconds between progress lines if the output cannot be redrawn."""
 
 
 class ReaderGone(click.exceptions.Exit):
@@ -42,9 +42,10 @@ class ReaderGone(click.exceptions.Exit):
 
 
 def say(line: str) -> None:
-    """Print a line to stderr; ignored if stderr is closed. Commands in it name the cluster that this one is about.
+    """Print a line to stderr, adding the current cluster's arguments to commands in it. Ignore a closed stderr.
 
-    ``sys.stderr`` itself, and not what click finds below it: while a picture is drawn, rich puts lines above it there.
+    This writes to ``sys.stderr`` and not to the underlying stream that click would use. During a live display, rich
+    redirects ``sys.stderr`` to print above the display.
     """
     if sys.stderr is not None:
         with contextlib.suppress(OSError):
@@ -53,8 +54,9 @@ def say(line: str) -> None:
 
 
 def show(lines: Sequence[str], path: Path | None) -> None:
-    """Print the ``lines`` of a plan or a status: in colours on a terminal, plain into pipes and files."""
-    may_be_terminal = os.isatty(1) or {"FORCE_COLOR", "TTY_COMPATIBLE"}.intersection(os.environ)  # as rich decides
+    """Print a plan or status, in color on a terminal and as plain text to pipes and files."""
+    # rich uses the same criteria.
+    may_be_terminal = os.isatty(1) or {"FORCE_COLOR", "TTY_COMPATIBLE"}.intersection(os.environ)
     if path is None and may_be_terminal and (console := data_console()).is_terminal:
         from harness.report import terminal as tables
 
@@ -66,8 +68,7 @@ def show(lines: Sequence[str], path: Path | None) -> None:
 
 @contextlib.contextmanager
 def _to_stdout() -> Iterator[None]:
-    """Raise :class:`ReaderGone` in place of BrokenPipeError, and keep Python from complaining when it flushes
-    stdout."""
+    """Convert BrokenPipeError to :class:`ReaderGone`, and prevent a second error when Python flushes stdout."""
     try:
         yield
     except BrokenPipeError:
@@ -80,8 +81,11 @@ def _to_stdout() -> Iterator[None]:
 
 
 def check_writable(path: Path | None, *, replaces_cluster: bool = False) -> None:
-    """Raises :class:`BadInput` for a file that can't be written, before any work is done for it; and for one that holds
-    a cluster, unless ``replaces_cluster``: kubectl's ``-f`` reads its file."""
+    """Raise :class:`BadInput` if ``path`` is not writable. Call this before doing any work.
+
+    Also refuse to overwrite a cluster file unless ``replaces_cluster`` is set. Users may expect ``-f`` to read a file,
+    as it does in kubectl.
+    """
     if path is None:
         return
     if not replaces_cluster and holds_cluster(path):
@@ -94,7 +98,7 @@ def check_writable(path: Path | None, *, replaces_cluster: bool = False) -> None
     elif not os.access(path if path.exists() else path.parent, os.W_OK):
         what = "it may not be changed, or the disk is read-only"
     elif path.is_file() or not path.exists():
-        room = os.statvfs(path.parent)  # some file systems do not say how large they are
+        room = os.statvfs(path.parent)  # Some file systems do not report their size.
         if not room.f_blocks or (room.f_bavail if os.geteuid() else room.f_bfree):
             return
         what = "the disk is full"
@@ -104,11 +108,13 @@ def check_writable(path: Path | None, *, replaces_cluster: bool = False) -> None
 
 
 def write(text: str, path: Path | None, *, folds: bool = False) -> None:
-    """``text`` to stdout, or to the file ``path``. ``folds``: it is for people, so a terminal gets its long lines in
-    several. Raises :class:`BadInput` if it can't be written."""
+    """Write ``text`` to the file ``path``, or to stdout if ``path`` is None.
+
+    ``folds`` wraps long lines of prose on a terminal. Raises :class:`BadInput` if the file cannot be written.
+    """
     context = click.get_current_context(silent=True)
     if context is not None and AS_YAML in context.meta and text.startswith("{"):
-        import yaml  # takes long to load
+        import yaml  # Imported lazily because it is slow to load.
 
         text = yaml.safe_dump(json.loads(text), sort_keys=False, allow_unicode=True)
     if not text.endswith("\n"):
@@ -127,8 +133,10 @@ def write(text: str, path: Path | None, *, folds: bool = False) -> None:
 
 
 def deliver(text: str, path: Path | None, *, folds: bool = False) -> None:
-    """:func:`write` for the result of finished work, which must not get lost: if the file can't be written, the text
-    goes to stdout, or else to stderr, followed by the error."""
+    """Write the result of completed work like :func:`write`, but do not lose it if writing fails.
+
+    Fall back to stdout and then to stderr, and print the error afterwards.
+    """
     try:
         write(text, path, folds=folds)
     except OvnswapError as error:
@@ -141,7 +149,7 @@ def deliver(text: str, path: Path | None, *, folds: bool = False) -> None:
 
 
 def make_directory(directory: Path | None) -> None:
-    """Create the directory of ``--report``. Raises :class:`BadInput` for a bad path, before any work is done for it."""
+    """Create the ``--report`` directory before any work is done. Raises :class:`BadInput` if it is not writable."""
     if directory is None:
         return
     try:
@@ -152,7 +160,7 @@ def make_directory(directory: Path | None) -> None:
 
 
 def put(path: Path, text: str) -> None:
-    """Write ``text`` to ``path`` in one step: readers see the old file or the whole new one."""
+    """Write ``text`` to ``path`` atomically, so that readers see either the old or the complete new file."""
     handle, name = tempfile.mkstemp(dir=path.parent, prefix=f".{path.name}.")
     try:
         with os.fdopen(handle, "w", encoding="utf-8") as stream:
@@ -166,16 +174,16 @@ def put(path: Path, text: str) -> None:
         raise
 
 
-# -- terminals: rich loads slowly, so it is imported only where something is drawn -------------------------------------
+# -- Terminals. rich is slow to load, so it is imported only when needed. --
 
 
 def data_console() -> Console:
-    """For tables on stdout; honours NO_COLOR, FORCE_COLOR and TERM=dumb."""
+    """Return the console for tables on stdout. It honors NO_COLOR, FORCE_COLOR and TERM=dumb."""
     from rich.console import Console
 
     class Data(Console):
         def on_broken_pipe(self) -> None:
-            raise BrokenPipeError  # for _to_stdout
+            raise BrokenPipeError  # _to_stdout handles this.
 
     return Data(markup=False, highlight=False, emoji=False, soft_wrap=False)
 
@@ -198,17 +206,19 @@ def progress_console() -> Console:
 
 
 def may_redraw(console: Console) -> bool:
-    """Whether ``console`` is a terminal whose cursor can be moved; FORCE_COLOR alone does not make it one."""
+    """Return whether ``console`` is a terminal with cursor control. FORCE_COLOR alone is not sufficient."""
     try:
         return console.file.isatty() and console.is_terminal and not console.is_dumb_terminal
-    except ValueError:  # closed
+    except ValueError:  # The stream is closed.
         return False
 
 
 @contextlib.contextmanager
 def latest(first: str) -> Iterator[Callable[[str], None] | None]:
-    """A function that shows a line in place of the last one on stderr, and removes it at the end; None if the output is
-    no terminal."""
+    """Yield a function that updates a status line on stderr, or None if stderr cannot be redrawn.
+
+    The line initially shows ``first`` and is removed on exit.
+    """
     console = progress_console()
     if not may_redraw(console):
         yield None

@@ -1,4 +1,4 @@
-"""Runs a rehearsal for a command: shows its progress, prints the result, writes the files of ``--report``."""
+"""Run a rehearsal for a command, show its progress, print the result and write the ``--report`` files."""
 
 from __future__ import annotations
 
@@ -39,13 +39,13 @@ from harness.util.quoting import clean
 from harness.util.signals import Halted, breakable, stopping
 
 DRAWN = 0.97
-"""Share of the time budget after which no more pictures are made for the report."""
+"""The fraction of the time budget after which no more charts are generated for the report."""
 CODES = {"passed": ExitCode.OK, "failed": ExitCode.FAILED, "nothing": ExitCode.INCONCLUSIVE}
 
 
 @dataclass(frozen=True, slots=True)
 class RehearseOptions(Options):
-    """What is tried, and where the result goes."""
+    """The options of ``ovnswap rehearse``: what to test and where to write the result."""
 
     form: str
     path: Path | None
@@ -72,9 +72,10 @@ class RehearseOptions(Options):
 
 
 def run(asked: Request, given: RehearseOptions) -> ExitCode:
-    """Run the rehearsal, print the result, write the report. Raises :class:`BadInput` before the first run.
+    """Run the rehearsal, print the result, write the report and return the exit code.
 
-    A signal or the end of the time budget ends it early; the result then covers what was tried.
+    Invalid options raise :class:`BadInput` before the first run. If a signal or the time budget stops the rehearsal
+    early, the result covers the completed runs.
     """
     if asked.backend != "sim" and not (asked.runs or asked.budget):
         todo = "--runs N or --time-budget 10m tries some of them; --at names one; --backend sim tries all"
@@ -103,15 +104,18 @@ def run(asked: Request, given: RehearseOptions) -> ExitCode:
         try:
             _keep(found, given.report, baseline)
         except BadInput as error:
-            if code is ExitCode.OK:  # a script that waits for the receipt must not go on
+            if code is ExitCode.OK:  # Fail, so that a script that needs the receipt does not continue.
                 raise
             say(f"note: {error.seen}")
     return code
 
 
 class LiveEvents(Recorder):
-    """Prints each recorded event as a line with its time. ``stays``: whether the lines stay where the result follows:
-    on a terminal that can't redraw, or in a file that takes stdout and stderr."""
+    """A recorder that also prints each event with its timestamp.
+
+    ``stays`` is true if the printed events remain visible above the result. This applies to a terminal that cannot
+    redraw, and to a file that receives both stdout and stderr.
+    """
 
     def __init__(self, show: Callable[[str], None], *, stays: bool = False) -> None:
         super().__init__()
@@ -125,8 +129,10 @@ class LiveEvents(Recorder):
 
 @contextmanager
 def aloud(backend: str) -> Iterator[LiveEvents | None]:
-    """A recorder that shows events during a run: a terminal has one line with the latest, other outputs a line for
-    each. None for the simulator, whose runs take a moment."""
+    """Yield a recorder that displays events during a run, or None for the simulator, whose runs are very short.
+
+    A terminal shows only the latest event. Other outputs get one line per event.
+    """
     if backend == "sim":
         yield None
         return
@@ -139,8 +145,10 @@ def aloud(backend: str) -> Iterator[LiveEvents | None]:
 
 
 class _OnTerminal(Watcher):
-    """Shows the progress as a picture on a terminal, elsewhere as a line every few seconds. ``ends``: when no more runs
-    are tried."""
+    """A watcher that shows a live display on a terminal, and otherwise prints a line every few seconds.
+
+    ``ends`` is the monotonic time after which no more runs are started.
+    """
 
     def __init__(self, ends: float | None) -> None:
         self._ends = ends
@@ -166,16 +174,19 @@ class _OnTerminal(Watcher):
 
 
 def check_nodes(saved: Plan, case: Case) -> None:
-    """Raises PlanStale if the lab of ``case`` lacks a node that the saved plan is for."""
+    """Raise :class:`PlanStale` if a target node of the saved plan is not in the lab of ``case``."""
     with closing(opened(case)) as lab:
         check_targets(saved, lab.view())
 
 
-# -- what is kept -----------------------------------------------------------------------------------------------------
+# -- Report files --
 
 
 def _keep(found: Rehearsal, directory: Path | None, baseline: Recording | None) -> None:
-    """Write report, page and receipt; the receipt last, so that it never stands beside an older report."""
+    """Write the text report, the HTML report and the receipt.
+
+    The receipt is written last, so that a new receipt never accompanies an old report.
+    """
     if directory is None:
         return
     fields = receipt.document(
@@ -186,10 +197,10 @@ def _keep(found: Rehearsal, directory: Path | None, baseline: Recording | None) 
         pairs=found.pairs,
         again=found.again,
     )
-    from harness.report.page import render  # loads slowly
+    from harness.report.page import render  # Imported lazily because it is slow to load.
     from harness.report.rehearsal_page import rehearsal_page
 
-    recordings: list[Recording] = []  # each way to fail is run again to draw it, while there is time
+    recordings: list[Recording] = []  # Rerun each failure to record its timeline, while time remains.
     with suppress(Halted), breakable():
         for failing in found.tally.failing[:STORIES] if found.backend == "sim" else ():
             recordings.append(single_run.recorded(failing.shortest.case)[1])

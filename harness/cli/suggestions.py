@@ -15,15 +15,18 @@ from harness.cluster.preflight import Check
 from harness.util.quoting import word
 
 _KEY = "harness.same_cluster"
-"""In the ``meta`` of click's context: the :class:`Cluster` of this command."""
+"""The key in click's ``Context.meta`` for the current command's :class:`Cluster`."""
 TYPED = "harness.typed"
-"""In the ``meta`` of click's context: the words of the command line."""
+"""The key in click's ``Context.meta`` for the original command-line arguments."""
 
 
 @dataclass(frozen=True, slots=True)
 class Cluster:
-    """The options and files that name a cluster: for commands that read or plan, for ``apply``, and for commands about
-    runs on a real cluster."""
+    """The arguments that select a cluster, for each kind of command.
+
+    ``looks`` is for commands that read or plan, ``apply`` is for ``apply``, and ``runs`` is for commands that manage
+    runs on a real cluster.
+    """
 
     looks: Sequence[str] = ()
     apply: Sequence[str] = ()
@@ -37,7 +40,7 @@ class Cluster:
 
 
 def real(options: ClusterOptions) -> Cluster:
-    """The real cluster that ``options`` name. Options that the environment sets for all commands are left out."""
+    """Return the arguments for the real cluster in ``options``, omitting those that the environment already sets."""
 
     def told(flag: str, value: object) -> bool:
         return os.environ.get(f"OVNSWAP_{flag[2:].replace('-', '_').upper()}") == str(value)
@@ -51,7 +54,7 @@ def real(options: ClusterOptions) -> Cluster:
 
 
 def remember(cluster: Cluster) -> None:
-    """From now on, messages of this command are about ``cluster``."""
+    """Use ``cluster`` in the commands that the current command's messages suggest from now on."""
     context = click.get_current_context(silent=True)
     if context is not None:
         context.meta[_KEY] = cluster
@@ -90,13 +93,13 @@ def for_saved(plan: str) -> list[str]:
 
 
 def typed_with(*more: str) -> str:
-    """The command as it was typed, and ``more`` behind it."""
+    """Return the original command line with ``more`` appended."""
     context = click.get_current_context(silent=True)
     return " ".join(["ovnswap", *map(word, (*context.meta.get(TYPED, ()), *more))]) if context is not None else ""
 
 
 def reads_instead(path: Path) -> str:
-    """The command as it was typed, but reading the file ``path`` that its ``-f`` names."""
+    """Return a command that reads ``path``, which the user passed to ``-f`` as an output file."""
     context = click.get_current_context(silent=True)
     words = [] if context is None else list(context.meta.get(TYPED, ()))
     if context is None or "files" not in {parameter.name for parameter in context.command.params}:
@@ -109,5 +112,5 @@ def reads_instead(path: Path) -> str:
 
 
 def completed_checks(checks: Iterable[Check]) -> tuple[Check, ...]:
-    """``checks`` with :func:`completed` commands, for text output. JSON has the checks unchanged."""
+    """Return ``checks`` with :func:`completed` commands for text output. JSON output uses the original checks."""
     return tuple(replace(one, why=completed(one.why), todo=completed(one.todo)) for one in checks)

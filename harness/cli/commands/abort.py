@@ -1,4 +1,4 @@
-"""``ovnswap abort``: stop a run where the cluster may be left, or undo it."""
+"""``ovnswap abort``: stop a run at a safe point, or roll it back."""
 
 from __future__ import annotations
 

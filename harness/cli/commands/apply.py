@@ -1,4 +1,4 @@
-"""``ovnswap apply``: run a plan, watch it, and judge what it leaves."""
+"""``ovnswap apply``: run a plan, show its progress and verify the final state."""
 
 from __future__ import annotations
 
@@ -95,7 +95,10 @@ def _apply(context: click.Context, wanted: Wanted, plan: Plan | None = None, **_
 
 
 def _foreseen(source: ClusterSource, wanted: Wanted, executor: Executor) -> Plan | None:
-    """The plan for the cluster as the files tell it, if there are any. Raises PlanStale if they are of another one."""
+    """Return the plan for the cluster described by the input files, or None if there are no files.
+
+    Raises :class:`PlanStale` if the files describe a different cluster.
+    """
     if not source.files:
         return None
     told = snapshot.read(source)

@@ -1,4 +1,4 @@
-"""``ovnswap check``: everything that has to be so before a change may begin, without beginning it."""
+"""``ovnswap check``: verify all preconditions of a change without starting it."""
 
 from __future__ import annotations
 
@@ -110,7 +110,8 @@ def _check(
         unsure += f"{' and' * bool(unsure)} if the line that is not understood means nothing bad"
     read = f"read {found.read_at:%Y-%m-%d %H:%M} UTC" if found.read_at else "read at a time that the text does not tell"
     ids = {db: one[1].cluster_id[:8] for db in DATABASES for one in found.view.statuses(db) if one[1].cluster_id}
-    name = ", ".join(f"{db} {one}" for db, one in ids.items()) or found.words  # the same for each file and kubeconfig
+    # Cluster IDs are the same whichever file or kubeconfig is used.
+    name = ", ".join(f"{db} {one}" for db, one in ids.items()) or found.words
     verdict = f"{f'GO{unsure}' if goes else 'NO-GO'}: {asked.words}; cluster {name}, {read}"
     todo = suggest("apply", *asked.arguments) if goes else ""
     if found.age and goes:
@@ -130,7 +131,7 @@ def _cached_files(executor: KubernetesExecutor, known: Files) -> Look:
 
 
 def _on_the_cluster(executor: KubernetesExecutor) -> list[Check]:
-    """Whether the role allows a run, and nobody else holds the lock."""
+    """Check that RBAC permits a run and that no other run holds the lock."""
     held = Check("LOCK", OK, "nobody works on this cluster")
     if (holder := connection.lock_of(executor)[0]) is not None and holder.at_work:
         held = Check("LOCK", REFUSED, holder.words(), "two runs at once lose the majority", "wait for it")
@@ -155,7 +156,7 @@ def _check_receipt(plan: Plan, path: Path, least: str | None) -> Check:
 
 
 def _planned(view: ClusterView, asked: Wanted, plan: Plan | None, files: Look, uid: str = "") -> Plan | PlanStale:
-    """The plan for the cluster as it is, or why it is not the one that was saved."""
+    """Return the plan for the cluster's current state, or the error if it does not match the saved plan."""
     try:
         return plan_anew(asked, plan, view, files, uid)
     except PlanStale as stale:

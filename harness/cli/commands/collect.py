@@ -1,4 +1,4 @@
-"""``ovnswap collect``: the script that reads a cluster where kubectl is, for commands that run where it is not."""
+"""``ovnswap collect``: print a script that saves a cluster's state for use on a machine without kubectl access."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""``ovnswap completion``: what a shell needs to complete ovnswap's commands and options; the same for kubectl."""
+"""``ovnswap completion``: command and option completion for shells and for kubectl."""
 
 from __future__ import annotations
 
@@ -10,9 +10,9 @@ from click.shell_completion import ShellComplete, get_completion_class
 
 SHELLS = ("bash", "zsh", "fish")
 VARIABLE = "_OVNSWAP_COMPLETE"
-"""By which click is asked for completions."""
+"""The environment variable that requests completions from click."""
 NO_FILES, FILES = 4, 0
-"""What kubectl is told below the completions: whether file names may follow."""
+"""The directives printed after the completions, which tell kubectl whether to complete file names."""
 
 
 @click.command()
@@ -32,7 +32,7 @@ def completion(context: click.Context, shell: str) -> None:
 
 
 def complete_for_kubectl(cli: click.Command) -> NoReturn:
-    """``kubectl_complete-ovnswap WORD... BEGINNING``, which kubectl calls to complete ``kubectl ovnswap``."""
+    """Handle ``kubectl_complete-ovnswap WORD... PREFIX``, which kubectl calls to complete ``kubectl ovnswap``."""
     *words, beginning = sys.argv[1:] or [""]
     items = ShellComplete(cli, {}, "ovnswap", VARIABLE).get_completions(words, beginning)
     plain = [item for item in items if item.type == "plain"]

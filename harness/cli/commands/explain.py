@@ -1,4 +1,4 @@
-"""``ovnswap explain``: what an id that a finding or a check has means, and what to do about it."""
+"""``ovnswap explain``: describe a finding or check by its ID, and show how to fix it."""
 
 from __future__ import annotations
 
@@ -22,9 +22,16 @@ from harness.util.shipped import page_sections
 
 @dataclass(frozen=True, slots=True)
 class Explanation:
-    """``title`` is what the finding is in a few words; ``cause`` how it comes about, ``look`` how to see it for
-    oneself, ``mend`` the way out, all in whole sentences; ``sources`` are public pages or source files. ``forbids``:
-    whether no plan is granted because of it."""
+    """The documentation of one ID. ``cause``, ``look`` and ``mend`` are complete sentences.
+
+    Attributes:
+        forbids: Whether the finding blocks plans.
+        title: A short summary.
+        cause: Why the finding occurs.
+        look: How to diagnose it manually.
+        mend: How to fix it.
+        sources: References to public documentation or source files.
+    """
 
     id: str
     forbids: bool
@@ -37,7 +44,7 @@ class Explanation:
 
 @cache
 def explanations() -> tuple[Explanation, ...]:
-    """The sections of explanations.md, in its order: the most dangerous finding first, then the checks of plans."""
+    """Load the sections of explanations.md in file order: findings, most dangerous first, then plan checks."""
     found = []
     for name, told in page_sections("harness.procedures.diagnosis", "explanations.md").items():
         (kind, title), (_, cause), (_, look), (_, mend), (_, links) = told.items()
@@ -51,8 +58,11 @@ def _short(name: str, title: str, mend: str = "", *sources: str) -> Explanation:
 
 
 def further() -> list[Explanation]:
-    """Explanations of the other ids in reports: rules of lint, faults, ends and properties of runs, and the checks of
-    `check` and `verify`. They are loaded only for an id that :func:`explanations` lacks."""
+    """Return the explanations of the remaining IDs that appear in reports.
+
+    These are lint rules, faults, run outcomes, invariants and the checks of ``check`` and ``verify``. They are loaded
+    only when an ID is not in :func:`explanations`.
+    """
     from harness.invariants import CATALOGUE as PROPERTIES
     from harness.rehearsal.faults.catalogue import FAULTS
 
@@ -100,8 +110,7 @@ def explain(name: str | None, form: str | None, path: Path | None) -> None:
 
 
 def entry_of(name: str) -> Explanation:
-    """The entry with that id, in whatever case. Raises :class:`BadInput` if there is none, naming the ids that are like
-    it."""
+    """Look up an ID, ignoring case. Raises :class:`BadInput`, suggesting a similar ID, if it is not found."""
     known = {entry.id.lower(): entry for entry in explanations()}
     if name.lower() not in known:
         known |= {entry.id.lower(): entry for entry in further()}
@@ -114,7 +123,7 @@ def entry_of(name: str) -> Explanation:
 
 
 def explanation(entry: Explanation) -> list[str]:
-    """One entry, in paragraphs."""
+    """Format one explanation as wrapped paragraphs."""
     lines = wrapped(entry.title, f"{entry.id}: ", "  ")
     if entry.cause:
         lines.append("No plan is granted while it lasts, but for one that mends it." if entry.forbids else "A warning.")

@@ -1,4 +1,4 @@
-"""``ovnswap gate``: a verdict on runbooks and procedures, before anybody tries them on a cluster."""
+"""``ovnswap gate``: test runbooks and procedures, and pass or fail them before they are used on a cluster."""
 
 from __future__ import annotations
 
@@ -60,7 +60,7 @@ CODES = {PASSED: ExitCode.OK, FAILED: ExitCode.FAILED, NOTHING: ExitCode.INCONCL
 
 @dataclass(frozen=True, slots=True)
 class GateOptions(Options):
-    """What is tried, on which clusters, and where the result goes."""
+    """The options of ``ovnswap gate``: what to test, on which clusters, and where to write the result."""
 
     base: str | None
     node: str
@@ -90,9 +90,9 @@ class GateOptions(Options):
     path: Path | None
     details: bool
     arguments: tuple[str, ...] = ()
-    """What stands behind ``--``."""
+    """The arguments after ``--``."""
     profiles: tuple[Versions, ...] = ()
-    """The releases that are tried."""
+    """The combinations of releases to test."""
 
     @property
     def cluster(self) -> ClusterOptions:
@@ -101,12 +101,12 @@ class GateOptions(Options):
         )
 
     def budget(self, usual: str = "all") -> float | None:
-        """The seconds of ``--time-budget``; None for all."""
+        """Return ``--time-budget`` in seconds, or None if it is ``all``. ``usual`` is the default."""
         asked = self.time_budget or usual
         return None if asked == "all" else seconds_of(asked)
 
     def check_without(self, mode: str, *names: str) -> None:
-        """Raises :class:`BadInput` if one of the options ``names`` is given, which have no effect with ``mode``."""
+        """Raise :class:`BadInput` if any option in ``names`` is set, because they have no effect with ``mode``."""
         if stray := next((name for name in names if getattr(self, name)), None):
             todo = "leave --as-is out" if mode == "--as-is" else "leave it out"
             raise BadInput(f"--{stray.replace('_', '-')} has no effect with {mode}", todo=todo)
@@ -228,7 +228,7 @@ def gate(context: click.Context, /, subjects: tuple[str, ...], search_root: Path
     make_directory(asked.report)
     directory = asked.corpus or corpus_stage.beside()
     settings = Settings(
-        # A number of runs is the same work each time only if a busy machine can't cut it short.
+        # --runs disables the default time budget, so that a busy machine does not reduce the coverage.
         budget=asked.budget(FOR_MUTANTS if asked.mutants else "all" if asked.runs else BUDGET),
         runs=asked.runs,
         jobs=asked.jobs or os.cpu_count() or 1,
@@ -269,8 +269,11 @@ def _is_generated(content: bytes) -> bool:
 
 @dataclass(frozen=True, slots=True)
 class _Given:
-    """One argument of the gate: its procedures as far as they can be read (``unread``: why not), and its ``program``,
-    if it can be run here as a whole."""
+    """One loaded argument of the gate.
+
+    ``subjects`` are the procedures that could be parsed, and ``unread`` is the error if parsing failed. ``program`` is
+    set if the file can be run as a whole on this machine.
+    """
 
     subjects: Sequence[Subject]
     program: Subject | None = None
@@ -279,7 +282,7 @@ class _Given:
     """The verdict for an export that cannot be run, because an edit is not understood."""
 
     def on_its_release(self, settings: Settings) -> Settings:
-        """``settings`` with the release of Kube-OVN that the file names, if it names just one."""
+        """Return ``settings`` with the Kube-OVN release that the file mentions, if it mentions exactly one."""
         if self.rejected is not None:
             return settings
         text = (self.program or self.subjects[0]).data.decode(errors="replace")
@@ -293,7 +296,7 @@ class _Given:
         return replace(settings, profiles=tuple({replace(one, kube_ovn=release): 0 for one in settings.profiles}))
 
     def judged(self, settings: Settings) -> list[GateResult]:
-        """Raises :class:`BadInput` for what can be neither run nor read."""
+        """Run the gate on this argument. Raises :class:`BadInput` if it can be neither run nor parsed."""
         if self.rejected is not None:
             return [self.rejected]
         if self.program is not None:
@@ -303,7 +306,7 @@ class _Given:
                 if self.unread is not None:
                     raise error if is_program(self.program.file) else self.unread from error
             else:
-                only_stops = {story.verdict for story in ran.stories} == {Verdict.REFUSED}  # the lab is healthy
+                only_stops = {story.verdict for story in ran.stories} == {Verdict.REFUSED}  # The lab is healthy.
                 if not self.subjects or not only_stops:
                     return [ran]
         found = []
@@ -320,8 +323,10 @@ class _Given:
 
 
 def _given(name: str, asked: GateOptions, home: ClusterSpec | None) -> _Given:
-    """Programs are run, and pages that can't be read are typed. Raises :class:`BadInput` for what is no runbook, and
-    for what can be neither read nor run."""
+    """Load one argument. Programs, and documents that cannot be parsed, are prepared for execution instead.
+
+    Raises :class:`BadInput` if the file is not a runbook, or can be neither parsed nor run.
+    """
     if Path(name).is_file() and is_saved_plan(read_bytes(name)):  # A YAML plan must not be run as a playbook.
         return _Given(_subjects(name, asked, home))
     check_not_procedure_module(name)
@@ -356,12 +361,12 @@ def _given(name: str, asked: GateOptions, home: ClusterSpec | None) -> _Given:
 
 
 def _where(asked: GateOptions, home: ClusterSpec | None) -> ClusterSpec:
-    """The cluster on which programs run: the files', or the usual one with a spare node."""
+    """Return the lab for programs: a copy of the user's cluster, or else the default lab with one spare node."""
     return home or replace(USUAL, members=asked.members or 3, spares=1, versions=asked.profiles[0])
 
 
 def _run_as_is(subjects: Sequence[str], asked: GateOptions) -> ExitCode:
-    """``--as-is``: run the scripts without reading them first."""
+    """Implement ``--as-is``: run the scripts without analyzing them first."""
     from harness.addons.gate import script_campaign as as_is
 
     asked.check_without("--as-is", "node", "verb", "mutants", "report")
@@ -384,7 +389,7 @@ def _run_as_is(subjects: Sequence[str], asked: GateOptions) -> ExitCode:
 
 
 def _run_controller(command: str, events: Sequence[str], asked: GateOptions) -> int:
-    """``--controller``: judge a program that changes the members by itself."""
+    """Implement ``--controller``: test a program that changes the membership autonomously."""
     asked.check_without("--controller", "as_is", "at_least", "mutants", "node", "strict", "verb")
     make_directory(asked.report)
     if why := programs.unavailable():
@@ -409,7 +414,7 @@ def _run_controller(command: str, events: Sequence[str], asked: GateOptions) -> 
 
 
 def _told_apart(names: Sequence[str], *, needed: bool = True) -> tuple[tuple[str, ...], tuple[str, ...]]:
-    """(runbooks and procedures, files of a cluster): like other commands, the gate takes both as arguments."""
+    """Split the arguments into gate subjects and cluster files. Like other commands, the gate accepts both."""
     files = tuple(name for name in names if _tells_of_cluster(name, first=needed and name == names[0]))
     subjects = tuple(name for name in names if name not in files)
     if not subjects and needed:
@@ -418,8 +423,10 @@ def _told_apart(names: Sequence[str], *, needed: bool = True) -> tuple[tuple[str
 
 
 def _tells_of_cluster(name: str, *, first: bool) -> bool:
-    """Whether ``name`` is a cluster's file. Unless it is the ``first`` argument, a directory of texts or the output of
-    kubectl counts, too."""
+    """Return whether ``name`` is a cluster file.
+
+    Except for the ``first`` argument, a directory or a file of kubectl output also qualifies.
+    """
     if not Path(name).is_file():
         return not first and Path(name).is_dir() and not by_name(name)
     content = read_bytes(name)
@@ -427,7 +434,7 @@ def _tells_of_cluster(name: str, *, first: bool) -> bool:
         return True
     if first or is_saved_plan(content) or is_program(name) or Path(name).suffix in (".md", ".sh"):
         return False
-    from harness.addons.pasted.reader import Text, gather  # most gates read no text of a cluster
+    from harness.addons.pasted.reader import Text, gather  # Imported lazily because most gates have no cluster input.
 
     try:
         gather([Text(name, content.decode(errors="replace"))])
@@ -437,7 +444,7 @@ def _tells_of_cluster(name: str, *, first: bool) -> bool:
 
 
 def _home(asked: GateOptions) -> ClusterSpec | None:
-    """The lab made from the files of ``--from``, None without any."""
+    """Return a lab that copies the cluster in the ``--from`` files, or None if there are no such files."""
     if not asked.froms:
         return None
     if asked.members or asked.mutants:
@@ -484,11 +491,11 @@ def _subjects(text: str, asked: GateOptions, home: ClusterSpec | None = None) ->
 
 
 def measured(subjects: Sequence[str], asked: GateOptions, settings: Settings) -> ExitCode:
-    """Run ``--mutants``: how many planted mistakes the gate finds."""
+    """Implement ``--mutants``: measure how many injected bugs the gate detects."""
     if asked.base is not None or asked.at_least or asked.form not in ("text", "json"):
         raise BadInput("--mutants has no --against and no --at-least, and text or json", todo="leave the others out")
     chosen, scores = list[Subject](), list[scoring.Score]()
-    for text in subjects:  # a program is run with its mistakes, where it can be
+    for text in subjects:  # If a program can run here, its mutants are executed instead of analyzed.
         if not is_program(text) or is_saved_plan(read_bytes(text)):
             chosen += _subjects(text, asked)
         elif why := programs.unavailable(text) or programs.to_fill_in(read_file(text)):
@@ -546,7 +553,7 @@ def _gate(subject: Subject, settings: Settings) -> GateResult:
             return judge.gate(subject, settings, tell)
         from harness.addons.gate import script_stages as plays
 
-        if subject.verb == "recover":  # no step builds databases anew, so it is played as a program is
+        if subject.verb == "recover":  # No step rebuilds the databases, so run a recovery as a program.
             part = runbook.only(subject.data, subject.file, subject.verb)
             subject = replace(subject, procedure="script", data=part, ends=0)
         run = plays.of_program if subject.procedure == "script" else plays.of_procedure
@@ -554,7 +561,7 @@ def _gate(subject: Subject, settings: Settings) -> GateResult:
 
 
 def _compare(found: Sequence[GateResult], old: _Given, settings: Settings) -> None:
-    """Compare each result with the base's procedure of the same verb; a program with the base's program."""
+    """Compare each result with the baseline's procedure for the same verb, or with its program for a program."""
     by_verb = {subject.verb: _Given([subject]) for subject in old.subjects}
     by_verb |= {"run": old} if old.program is not None else {}
     for one in (result for result in found if result.stages):
@@ -582,7 +589,7 @@ def _rendered(found: Sequence[GateResult], ran: Sequence[Program], form: str, *,
 
 
 def _keep(found: Sequence[GateResult], ran: Sequence[Program], asked: GateOptions) -> None:
-    """Write the report's files, and append to the job's summary as much as fits beside what is there."""
+    """Write the report files, and append as much to the job summary as its size limit allows."""
     told, directory, job_summary = [line for one in ran for line in one.lines], asked.report, asked.job_summary
     try:
         if directory is not None:

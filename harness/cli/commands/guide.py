@@ -1,4 +1,4 @@
-"""``ovnswap guide``: a procedure step by step, beside the operator who types it."""
+"""``ovnswap guide``: walk an operator through a procedure, one step at a time."""
 
 from __future__ import annotations
 
@@ -76,7 +76,10 @@ def _guide(context: click.Context, asked: Wanted, plan: Plan | None = None, **_:
 
 @dataclass
 class _Walk:
-    """``work`` is there on a real cluster, where steps can be run; ``read`` takes the name of a new file elsewhere."""
+    """An interactive walkthrough of a plan.
+
+    On a real cluster, ``work`` is the session that can run steps. Otherwise, ``read`` loads an updated cluster file.
+    """
 
     asked: Wanted
     saved: Plan | None
@@ -85,7 +88,7 @@ class _Walk:
     read: Callable[[str], None] | None = None
 
     def go(self, how: Run) -> None:
-        """Until the last step is done, or the operator leaves."""
+        """Guide the operator until the last step is done or the operator quits."""
         view, files = self.look()
         uid = self.work.executor.installation.uid if self.work is not None else ""
         bound = self.saved.bound if self.saved is not None else None
@@ -110,7 +113,7 @@ class _Walk:
 
     @contextmanager
     def _recorded(self, plan: Plan, view: ClusterView, how: Run) -> Iterator[Callable[[int, Step], None]]:
-        """Let the cluster's lock say how far the run is, for an operator who goes on with it."""
+        """Record the run's progress on the cluster's lock, so that another operator can resume it."""
         if self.work is None:
             yield lambda _number, _step: None
             return
@@ -135,7 +138,7 @@ class _Walk:
                 lock.note(replace_fields(record, state=state, ended=utc_now(), step=words, safe=safe, said=said))
 
     def _done(self, plan: Plan, number: int, step: Step) -> bool:
-        """Stay at a step until it is done. False if the operator leaves."""
+        """Prompt until the step is done or skipped. Return False if the operator quits."""
         view, files = self.look()
         if step.satisfied(view) if step.unseen else not awaited(step, view, files):
             say(f"{number}/{len(plan.steps)} is done: {clean(step.title)}")
@@ -150,7 +153,7 @@ class _Walk:
         while True:
             try:
                 answer = click.prompt(question, default="", show_default=False, err=True).strip()
-            except click.Abort:  # Ctrl-C, or nobody is there to answer
+            except click.Abort:  # Raised on Ctrl-C or at the end of input.
                 answer = "q"
             if answer == "q":
                 say("left here; the same command goes on from what is there")
@@ -187,7 +190,7 @@ def _nb_leader_lines(view: ClusterView) -> list[str]:
 
 
 def awaited(step: Step, view: ClusterView, files: Callable[[str], NodeFiles]) -> str:
-    """What is still missing until ``step`` is done, by the same checks as a run has; "" if nothing is."""
+    """Return the condition that ``step`` still waits for, or "" if it is done. A run uses the same checks."""
     waits = step.pending(view)
     if waits is None and not step.idle(view, files):
         waits = step.done_when(view)
@@ -195,7 +198,7 @@ def awaited(step: Step, view: ClusterView, files: Callable[[str], NodeFiles]) ->
 
 
 def step_lines(plan: Plan, number: int, view: ClusterView) -> list[str]:
-    """The step as it is to be typed now: ``view`` is the cluster just before it."""
+    """Format the instructions for step ``number``. ``view`` is the cluster state just before the step."""
     step, left = plan.steps[number - 1], plan.steps[number - 1 :]
     phases = phases_of(plan.steps)
     phase = phases[number - 1]

@@ -1,4 +1,4 @@
-"""``ovnswap history``: the last runs, of this machine and of a cluster; a report of one, also long afterwards."""
+"""``ovnswap history``: list the recent runs on this machine or a cluster, and report on any past run."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ from harness.runner.journal import read
 from harness.util.quoting import clean
 
 SHOWN = 20
-"""Runs that are listed, the latest last."""
+"""The maximum number of runs to list. The most recent run is listed last."""
 
 HEAD = ("RUN", "STATE", "STEP", "WHAT")
 UNTOLD = {"verb": "run", "node": "of a node that its journal does not name"}
@@ -81,7 +81,7 @@ def _list(options: ClusterOptions, form: str | None, path: Path | None) -> None:
     elif records:
         head, *rows = columns((HEAD, *((clean(r.run_id), clean(r.state), clean(r.step) or "-", "") for r in records)))
         lines = [head]
-        for record, row in zip(records, rows, strict=True):  # when and by whom stands below, to fit 80 columns
+        for record, row in zip(records, rows, strict=True):  # The time and user go on a second line to fit 80 columns.
             lines += wrapped(clean(record.words), row.ljust(head.index(HEAD[-1])))
             by = f"by {record.who}@{record.host}" if record.host else ""
             lines += ["  " + clean(", ".join(filter(None, (record.began, by, "in a lab" * in_a_lab(record.run_id)))))]

@@ -1,4 +1,4 @@
-"""``ovnswap lab``: a simulated cluster that speaks Kubernetes' API, to practise on."""
+"""``ovnswap lab``: a simulated cluster with a Kubernetes API, for practice."""
 
 from __future__ import annotations
 
@@ -28,16 +28,16 @@ from harness.util import extras
 from harness.util.signals import handled, held
 
 COMMAND = "harness.lab.command"
-"""In the ``meta`` of click's context: what stands behind ``--``."""
+"""The key in click's ``Context.meta`` for the command after ``--``."""
 
 AGAIN = 1.0
-"""Seconds between two looks of `status --watch`."""
+"""The polling interval in seconds for ``status --watch`` and ``event --wait``."""
 
 HEEDS = 2.0
-"""Seconds in which what runs in the lab may end after a signal."""
+"""The seconds that the command in the lab has to exit after each signal."""
 
 BACKENDS = ("sim", "ovsdb")
-"""The backends with a modelled Kubernetes."""
+"""The backends that simulate Kubernetes."""
 
 NEEDS = ("aiohttp", "trustme")
 PROMPT = """[ -r ~/.bashrc ] && . ~/.bashrc
@@ -48,7 +48,7 @@ PS1='(lab) \\w\\$ '
 
 
 class _LabGroup(SectionGroup):
-    """What stands behind ``--`` is a command to run in the lab, whatever it is called."""
+    """A group that treats everything after ``--`` as a command to run in the lab, even a subcommand's name."""
 
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
         if "--" in args:
@@ -60,7 +60,7 @@ class _LabGroup(SectionGroup):
             before = found[-1] if found else ""
             is_value = before in valued and (before != "--game-day" or word.isdigit())
             if not is_value and word not in self.commands and Path(word).is_file():
-                found.append("--from")  # a file among the options
+                found.append("--from")  # Treat a bare file name as the value of --from.
             found.append(word)
         return super().parse_args(ctx, found)
 
@@ -136,7 +136,8 @@ def lab(
         raise BadInput(f"a lab needs the package {missing[0]}", todo=extras.install("lab"))
     if shutil.which("kubectl") is None:
         say("note: kubectl is not here; Debian has it in the package kubernetes-client")
-    if not (game_day or source.files) and source.options.seed is None:  # a seed means the same run in later releases
+    # With a seed, keep the default releases so that later ovnswap versions reproduce the same run.
+    if not (game_day or source.files) and source.options.seed is None:
         source = replace(source, releases=TODAY)
     if game_day == 0:
         game_day = context.params["game_day"] = int.from_bytes(os.urandom(2), "big") + 1
@@ -168,7 +169,7 @@ def status(watch: bool) -> None:
     if not watch:
         write("\n".join(look()), None)
         return
-    # On a terminal the picture is drawn again, always with the client's line; elsewhere what is new is printed.
+    # On a terminal, redraw the status and keep the client's line visible. Otherwise, print it when it changes.
     console = progress_console()
     if may_redraw(console):
         from rich.live import Live
@@ -241,8 +242,10 @@ def _practise(
     report: Path | None,
     again: str,
 ) -> tuple[int, bool]:
-    """Let somebody work in the lab, and say what became of it. Returns the exit code of what ran there, and whether the
-    cluster is in order at the end."""
+    """Run a shell or command in the lab, then report the outcome.
+
+    Return the command's exit code and whether the cluster is healthy at the end.
+    """
     with held():
         from harness.addons.lab import practice
         from harness.addons.lab import practice_report as verdict
@@ -250,7 +253,7 @@ def _practise(
         from harness.addons.lab.protocols import LabCluster
         from harness.addons.lab.server.app import NAME, ApiServer
         from harness.report.page import render
-    lab = cast(LabCluster, lab)  # as both of BACKENDS are
+    lab = cast(LabCluster, lab)  # Both BACKENDS implement this protocol.
     practice.prepare(lab)
     with closing(ApiServer(lab, speed)) as server, surroundings.folder(server) as folder:
         books = server.do(lambda: practice.Practice(lab, server.times))
@@ -258,7 +261,7 @@ def _practise(
         if game_day is not None:
             server.do(lambda: books.surprise_by(game_day))
         say(f"on: {where}; it is removed when you leave")
-        # ovnswap's own commands are about the lab, whatever cluster was named outside. Empty means unset.
+        # Point nested ovnswap commands at the lab, overriding any outer cluster. An empty value means unset.
         own = {"BACKEND": "kube", "CONTEXT": NAME, "KUBECONFIG": "", "NAMESPACE": ""}
         own["ALLOW_CLUSTER"] = server.identity()
         environment = surroundings.environment(folder, speed, os.environ)
@@ -285,7 +288,7 @@ def _practise(
 
 
 def _shell(folder: Path, environment: Mapping[str, str]) -> list[str]:
-    """A shell in the lab, and a line that tells how another terminal gets there."""
+    """Return the command that starts a shell in the lab. For bash, also print how to join from another terminal."""
     say("kubectl, ssh NODE and ovnswap go to the lab; exit leaves it")
     shell = os.environ.get("SHELL") or "/bin/sh"
     if Path(shell).name != "bash":
@@ -299,11 +302,11 @@ def _shell(folder: Path, environment: Mapping[str, str]) -> list[str]:
 
 
 def _run(command: Sequence[str], environment: Mapping[str, str]) -> int:
-    """Run it and return its exit code. Ctrl-C goes to the command that runs there."""
+    """Run ``command`` and return its exit code. Ctrl-C is handled by the command."""
     running: subprocess.Popen[bytes] | None = None
-    with handled(lambda _number, _frame: None, (signal.SIGINT,)):  # the command heeds it
+    with handled(lambda _number, _frame: None, (signal.SIGINT,)):  # Leave SIGINT to the command.
         try:
-            heard: list[int] = []  # these take effect afterwards, or nobody would end what Popen is just starting
+            heard: list[int] = []  # Defer these signals until Popen returns, or the new process would be orphaned.
             with handled(lambda number, _frame: heard.append(number), (signal.SIGTERM, signal.SIGHUP)):
                 running = subprocess.Popen(command, env=environment)
             for signalled in heard:
@@ -312,7 +315,8 @@ def _run(command: Sequence[str], environment: Mapping[str, str]) -> int:
         except OSError as error:
             raise BadInput(f"can't run {command[0]}: {error.strerror}", todo="name a program behind --") from None
         finally:
-            for number in (signal.SIGTERM, signal.SIGHUP, signal.SIGKILL):  # an interactive shell heeds only SIGHUP
+            # An interactive shell ignores SIGTERM but exits on SIGHUP.
+            for number in (signal.SIGTERM, signal.SIGHUP, signal.SIGKILL):
                 if running is not None and running.poll() is None:
                     running.send_signal(number)
                     with suppress(subprocess.TimeoutExpired):

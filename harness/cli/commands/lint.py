@@ -1,4 +1,4 @@
-"""``ovnswap lint``: what is wrong with a runbook."""
+"""``ovnswap lint``: report the problems in a runbook."""
 
 from __future__ import annotations
 
@@ -51,7 +51,7 @@ def _read(content: bytes, name: str, view: ClusterView, node: str, verb: str, *,
 
 @dataclass(frozen=True, slots=True)
 class LintOptions(Options):
-    """The runbook, which of its procedures is judged, and where the result goes."""
+    """The options of ``ovnswap lint``: the runbook, the procedure to check, and where to write the result."""
 
     file: str
     node: str
@@ -99,8 +99,10 @@ def lint(context: click.Context, /, **_: object) -> None:
 def _read_or_run(
     context: click.Context, source: ClusterSource, content: bytes, asked: LintOptions
 ) -> tuple[list[Runbook], list[Finding]]:
-    """What the rules find in the commands that it types, and what goes wrong in a run without a fault. Where the rules
-    can't follow a program, the run alone judges."""
+    """Return the runbook's procedures and the findings from static rules and, where applicable, a fault-free run.
+
+    If the rules cannot analyze a program, only the run's findings are returned.
+    """
     file, node = asked.file, asked.node
     bound, unread, is_program = list[tuple[Runbook, ClusterView]](), None, program_files.is_program(file)
     try:
@@ -136,7 +138,7 @@ def _read_or_run(
             if book:
                 base = _small(base, bound[0][1], f"{content.decode(errors='replace')} {node}")
             ran, more = as_is.linted(Subject.program(file, content, base, arguments), book, say)
-            kept = [one for one in found if book and one.rule != UNTRIED]  # the run has tried these lines
+            kept = [one for one in found if book and one.rule != UNTRIED]  # The run has now exercised these lines.
             return [ran], sorted([*kept, *more], key=lambda one: one.line)
         except BadInput as error:
             if not (isinstance(unread, source_file.NotARunbook) and has_tag(error.seen, RunbookProblem.NO_EFFECT)):
@@ -147,8 +149,10 @@ def _read_or_run(
 
 
 def _small(asked: ClusterSpec, view: ClusterView, text: str) -> ClusterSpec:
-    """The lab for lint's run: like the cluster of ``view``, or the user's own cluster without the nodes that play no
-    part."""
+    """Return a minimal lab for lint's run.
+
+    It is modeled on ``view``, or on the user's cluster without the nodes that are not involved.
+    """
     like = runbook.like(view, text)
     if not asked.nodes:
         return replace(like, versions=view.versions, begin=asked.begin)
@@ -160,7 +164,10 @@ def _small(asked: ClusterSpec, view: ClusterView, text: str) -> ClusterSpec:
 def _bound(
     context: click.Context, source: ClusterSource, content: bytes, asked: LintOptions
 ) -> list[tuple[Runbook, ClusterView]]:
-    """The file's procedures, each with its cluster: the lab that it is written for, unless the user names a cluster."""
+    """Return each procedure in the file with the cluster view to check it against.
+
+    Unless the user specifies a cluster, this is a lab like the cluster that the procedure was written for.
+    """
     file, node, verb, on_lab = asked.file, asked.node, asked.verb, source.backend in executors.LAB_BACKENDS
     written = runbook.written_for(content, file, verb or "") if on_lab and not source.files else []
     bound = list[tuple[Runbook, ClusterView]]()
@@ -176,7 +183,8 @@ def _bound(
         books = runbook.read(content, file, view, node or (one.node if own else ""), lab=True, verb=one.verb)
         bound.append((next(book for book in books if book.line == one.line), view))
     if not written:
-        from harness.cli.inputs.snapshot import look, say_assumptions  # the readers of pasted text take long to load
+        # Imported lazily because the parsers are slow to load.
+        from harness.cli.inputs.snapshot import look, say_assumptions
 
         say_assumptions(cluster := look(source))
         if verb is None:

@@ -1,4 +1,4 @@
-"""``ovnswap lock``: which run works on a cluster, and taking the lock from a run that is dead."""
+"""``ovnswap lock``: show which run holds a cluster's lock, or release the lock of a dead run."""
 
 from __future__ import annotations
 

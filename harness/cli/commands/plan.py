@@ -1,4 +1,4 @@
-"""``ovnswap plan``: what would be typed, in which order, and what it costs."""
+"""``ovnswap plan``: show the steps and commands of a change, with their duration and impact."""
 
 from __future__ import annotations
 
@@ -60,7 +60,8 @@ def _plan(
     commands: bool,
     **_: object,
 ) -> None:
-    suffix = path.suffix.removeprefix(".").lower() if path is not None else ""  # it says the form, unless -o does
+    # The file extension selects the format unless -o is given.
+    suffix = path.suffix.removeprefix(".").lower() if path is not None else ""
     if form is None and suffix in ("yaml", "yml"):
         context.meta[AS_YAML], form = True, "json"
     form = form or (suffix if suffix in FORMS else FORMS[0])
@@ -72,7 +73,7 @@ def _plan(
     if source.lab_words:
         made = replace_fields(made, lab=source.spec().versions)
     else:
-        uid = (source.is_cluster and source.options.allow_cluster) or ""  # connecting has compared it
+        uid = (source.is_cluster and source.options.allow_cluster) or ""  # The UID was verified on connection.
         made = replace_fields(made, bound=Binding.of(found.view, uid))
     if source.is_cluster:
         from harness.operations.apply import check_release
@@ -114,7 +115,7 @@ def _make(wanted: Wanted, found: ClusterSnapshot, source: ClusterSource) -> Plan
 
 
 def _written(made: Plan, found: ClusterSnapshot, form: str, source: ClusterSource) -> str:
-    """The plan as a file that commands read."""
+    """Export the plan as JSON, a shell script or a Markdown runbook."""
     rows, lab, about = made.forecast(found.view), source.lab_words, source.example_lines()
     if form == "json":
         example = {"example": True} if about else {}
@@ -140,8 +141,10 @@ def _lines(
     details: bool,
     steps: bool = False,
 ) -> list[Line]:
-    """The plan for people: by phases, unless its ``steps``, ``commands`` or ``details`` are asked for. Kube-OVN's
-    procedure is asked for to see its commands."""
+    """Format the plan as a summary by phase, unless ``steps``, ``commands`` or ``details`` is set.
+
+    The documented Kube-OVN procedure always includes its commands, because users request it to see them.
+    """
     rows, about = made.forecast(found.view), source.example_lines()
     typed = typed_lines(made.steps, found.view) if commands or made.procedure == "documented" else ()
     made = replace_fields(made, checks=completed_checks(made.checks), notes=tuple(map(completed, made.notes)))

@@ -1,4 +1,4 @@
-"""``ovnswap rehearse``: a procedure tried with everything that may go wrong, one fault at a time, in a lab."""
+"""``ovnswap rehearse``: test a procedure in a lab by injecting faults, by default one per run."""
 
 from __future__ import annotations
 
@@ -253,8 +253,11 @@ def _rehearse(
 
 
 def _source(context: click.Context, given: RehearseOptions, plan: Plan | None, text: bytes) -> ClusterSource:
-    """The lab, with today's releases. What may have been written down earlier keeps the releases of then: a ``plan``,
-    the ``text`` of an exported one, a seed, a tape, the place of a fault."""
+    """Return the lab to rehearse in, which uses current releases by default.
+
+    Input that may have been saved earlier keeps its original releases, so that it stays reproducible. This applies to a
+    saved ``plan``, the ``text`` of an export, ``--seed``, ``--tape`` and ``--at``.
+    """
     source = lab_like(ClusterSource.of(context, changes=True))
     if plan is not None:
         return replace(source, releases=plan.lab or source.releases)
@@ -264,11 +267,11 @@ def _source(context: click.Context, given: RehearseOptions, plan: Plan | None, t
 
 COMMANDLINE = ParameterSource.COMMANDLINE
 OF_STEPS = frozenset(("faults", "schedules", "pairs", "dask", "tape_text", "core", "report", "check"))
-"""Parameters that make no sense with ``--as-is``, as a script has no steps."""
+"""The parameters that do not apply to ``--as-is``, because a script has no steps."""
 
 
 def _run_as_is(context: click.Context, file: str, verb: str | None, node: str) -> None:
-    """Run a script in the sandbox, without reading it first."""
+    """Run a script in the sandbox without analyzing it first."""
     if not Path(file).is_file():
         raise BadInput(f"there is no script {file!r}", todo="name a file that bash or Python runs")
     named = (one for one in context.command.params if context.get_parameter_source(one.name or "") is COMMANDLINE)
@@ -300,8 +303,11 @@ def _run_as_is(context: click.Context, file: str, verb: str | None, node: str) -
 
 
 def _fits(given: RehearseOptions, backend: str, what: str) -> None:
-    """Raises :class:`BadInput` for a backend that is no lab, and for options that do not fit together: some need a
-    single run, others many, and not everything can be tried with all faults. ``what`` is a verb, or ``runbook``."""
+    """Raise :class:`BadInput` for an unsupported backend or incompatible options.
+
+    Some options require a single run, and others require many. ``what`` is a verb or ``runbook``. On real servers, a
+    runbook supports only single runs.
+    """
     if backend not in ("sim", "ovsdb"):
         todo = "rehearse with --backend sim or ovsdb; ovnswap apply runs on it"
         raise BadInput("a rehearsal does harm, so it needs a lab", why=f"{backend} is no lab for that", todo=todo)
@@ -340,7 +346,7 @@ def _once(context: click.Context, case: Case, backend: str, words: Words, form: 
         say(f"note: --tape sets {summary.unused[0]}, which this run never chooses: another run was recorded")
     story = list(story_lines(summary))
     if recorder is not None and recorder.stays and path is None:
-        del story[:-1]  # it is there already
+        del story[:-1]  # The events were already printed during the run.
     write(data.dump(summary_data(summary, words)) if form == "json" else "\n".join(story), path)
     if summary.bad:
         context.exit(ExitCode.FAILED)

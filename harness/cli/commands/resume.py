@@ -1,4 +1,4 @@
-"""``ovnswap resume``: go on with a run that was cut off, on any machine."""
+"""``ovnswap resume``: resume an interrupted run from any machine."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from harness.cli.options.values import ClusterOptions
 from harness.operations.changes import resume_change
 
 on_a_cluster = together(click.pass_context, cluster_options, control_options, traces_options)
-"""The options of a command that carries something out on a cluster of a kubeconfig."""
+"""The options of a command that changes a real cluster."""
 
 
 @click.command(cls=SectionCommand)

@@ -1,4 +1,4 @@
-"""``ovnswap status``: both raft clusters, side by side with what Kubernetes believes."""
+"""``ovnswap status``: show both Raft clusters alongside their state in Kubernetes."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ from harness.report import text
 from harness.report.status import StatusReport, overview
 
 EVERY = 5
-"""Seconds between two looks of ``--watch``."""
+"""The polling interval of ``--watch``, in seconds."""
 
 
 @click.command(cls=SectionCommand)
@@ -61,7 +61,7 @@ def status(
         todo = "name a cluster, with --backend kube, or files that something writes anew"
         raise BadInput("there is nothing to watch: a lab is made anew for each look", todo=todo)
     found = look(source, partly=True, whole=judge)
-    if source.unnamed:  # no verdict: it would be taken for one on the operator's own cluster
+    if source.unnamed:  # Omit the verdict, because it could be mistaken for one about the user's cluster.
         seen = overview(found.view, found.files)
         if form == "json":
             write(data.dump({**data.status(seen, found.words, found.assumptions), "example": True}), path)

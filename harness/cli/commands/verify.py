@@ -1,4 +1,4 @@
-"""``ovnswap verify``: whether a cluster is as the last run was to leave it, and whether its backups can be read."""
+"""``ovnswap verify``: check that a cluster is in the state the last run intended, and that its backups are readable."""
 
 from __future__ import annotations
 
@@ -46,7 +46,7 @@ def verify(context: click.Context, /, form: str | None, path: Path | None, detai
         elif last.state == DONE:
             members = _members(view, last) if last.verb in CHANGES else []
             checks = [*members, *diagnose(view, files), *_backups(view, last)]
-        else:  # finishing the run is the way out of what it has left behind
+        else:  # The fix for an incomplete run is to finish it.
             change = change_on(executor, view)
             live = change is not None and change.live
             todo = change.command if change is not None and live else ways_on(last)
@@ -58,8 +58,7 @@ def verify(context: click.Context, /, form: str | None, path: Path | None, detai
 
 
 def _members(view: ClusterView, last: RunRecord) -> list[Check]:
-    """The addresses that should be members after the run: the members before it, without the old node, with the
-    new node."""
+    """Check that each database has the members from before the run, minus the old node and plus the new node."""
     old = last.node if last.verb in ("remove", "replace") else ""
     new = last.spare if last.verb == "replace" else last.node if last.verb == "add" else ""
     wanted = ({*last.members} - {old}) | ({new} - {""})
@@ -74,7 +73,7 @@ def _members(view: ClusterView, last: RunRecord) -> list[Check]:
 
 
 def _backups(view: ClusterView, last: RunRecord) -> list[Check]:
-    """Each copy with what is wrong with it, or with the line that restores it."""
+    """Check each backup of the run, and report either its problem or the command that restores it."""
     checks = []
     for name in last.backups:
         database = next((db for db in DATABASES if db.file in name), None)

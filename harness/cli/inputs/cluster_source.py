@@ -1,4 +1,4 @@
-"""Which cluster a command's options name: pasted text, a kubeconfig, or a lab.
+"""Determine where a command's cluster comes from: pasted output, a kubeconfig or a lab.
 
 :mod:`.snapshot` reads that cluster, and :mod:`.new_cluster` creates the lab.
 """
@@ -23,7 +23,7 @@ from harness.cluster.spec import EXAMPLE_VERSIONS, ClusterSpec
 from harness.errors import BadInput
 
 DEFAULT_BACKEND = "sim"
-"""Backend if no cluster is named. It touches nothing real, and every command prints which one it uses."""
+"""The backend used if no cluster is specified. It touches nothing real, and every command prints its backend."""
 
 TEXT_OPTIONS = ("froms", "pods", "status_files", "nodes", "node_ips", "namespace")
 LAB_OPTIONS = ("members", "spares", "seed", "ovs", "time_scale", "begin")
@@ -38,23 +38,24 @@ FLAGS = {"froms": "--from", "status_files": "--status", "kube_context": "--conte
 
 @dataclass(frozen=True, slots=True)
 class ClusterSource:
-    """The options that name a cluster, after a check that they fit together."""
+    """The validated options that select a cluster."""
 
     options: ClusterOptions
     backend: str | None
     files: tuple[str, ...] = ()
-    """Files of ``--from``: the cluster itself, or the model for a lab."""
+    """The ``--from`` files, which describe either the cluster itself or the model for a lab."""
     unnamed: bool = False
-    """Whether neither a cluster nor a lab was named, so that :data:`DEFAULT_BACKEND` gives an example."""
+    """Whether neither a cluster nor a lab was specified, so :data:`DEFAULT_BACKEND` provides an example."""
     releases: Versions = EXAMPLE_VERSIONS
-    """Of a lab, as far as neither options nor files name them."""
+    """The lab's releases, unless options or files override them."""
 
     @classmethod
     def of(cls, context: click.Context, *, changes: bool = False, pipes: bool = False) -> ClusterSource:
-        """The source that the command's options name. Raises :class:`BadInput` if they do not fit together.
+        """Determine the source from the command's options. Raises :class:`BadInput` if they conflict.
 
-        ``changes``: the command changes the cluster, so that text alone will not do; files can still be the model for a
-        lab. ``pipes``: if nothing is named, the cluster may come through standard input.
+        Args:
+            changes: Whether the command modifies the cluster. If so, files can serve only as the model for a lab.
+            pipes: Whether to read the cluster from stdin if no other source is specified.
         """
         options = ClusterOptions.of(context.params)
         origins = {name: context.get_parameter_source(name) for name in context.params}
@@ -78,7 +79,7 @@ class ClusterSource:
             text, files = ["froms", *text], ("-",)
         if backend and text:
             if "backend" not in typed and typed.intersection(text):
-                backend = None  # it is only in the environment: what was typed counts
+                backend = None  # The command line takes precedence over the environment.
             elif "backend" in typed and not typed.intersection(text):
                 text, files = [], ()
             else:
@@ -98,8 +99,10 @@ class ClusterSource:
         return found
 
     def _named(self, typed: set[str]) -> same_cluster.Cluster:
-        """The options and files with which other commands reach the same cluster. For a cluster read from text,
-        commands that change it get a placeholder for the context."""
+        """Return the arguments that select the same cluster in other commands.
+
+        If the cluster was read from files, commands that modify it get a placeholder for the context.
+        """
         options = self.options
         if self.is_cluster:
             return same_cluster.real(options)
@@ -119,23 +122,23 @@ class ClusterSource:
         return same_cluster.Cluster(text if files else lab, lab)
 
     def check_named(self) -> None:
-        """Raises :class:`BadInput` if neither a cluster nor a lab was named: nobody needs a verdict on an example."""
+        """Raise :class:`BadInput` if no cluster or lab was specified, because a verdict on an example is useless."""
         if self.unnamed:
             raise self.no_cluster("no cluster is named")
 
     def no_cluster(self, seen: str) -> BadInput:
-        """An error that says how to name a cluster."""
+        """Return an error that explains how to specify a cluster."""
         by_file, by_context = self._own()
         todo = f"{by_file} (how to make it: ovnswap collect -h), or {by_context}; --backend sim takes a made-up cluster"
         return BadInput(seen, todo=todo)
 
     def _own(self) -> tuple[str, str]:
-        """The command that was typed, for a cluster of the user's: by a file, and by a kubeconfig."""
+        """Return two variants of the current command for the user's own cluster: by file and by kubeconfig context."""
         typed = same_cluster.typed_with
         return typed("cluster.txt"), typed("--backend", "kube", "--context", self.options.kube_context or "NAME")
 
     def example_lines(self) -> list[str]:
-        """The lines above a result that is about an example; none for a cluster that was named."""
+        """Return the notice to print above example output, or an empty list if a cluster was specified."""
         if not self.unnamed:
             return []
         by_file, by_context = self._own()
@@ -147,8 +150,10 @@ class ClusterSource:
         ]
 
     def check_node(self, node: str) -> None:
-        """Raises :class:`BadInput` if ``node`` is a file: the node's name was forgotten, or stands behind it. Files of
-        a node's name have neither a directory nor the ending of a text."""
+        """Raise :class:`BadInput` if ``node`` looks like an input file, because the node is missing or misplaced.
+
+        A file may have the same name as a node. Such a name has no directory part and no text file extension.
+        """
         missing = [one for one in self.files if one != "-" and not Path(one).exists()]
         is_text = "/" in node or Path(node).suffix in (".txt", ".log", ".json", ".yaml", ".yml", ".out")
         if not (missing and node and Path(node).is_dir()) and not (
@@ -163,11 +168,11 @@ class ClusterSource:
 
     @property
     def is_cluster(self) -> bool:
-        """Whether it is a real cluster."""
+        """Return whether the source is a real cluster."""
         return self.backend in executors.CLUSTER_BACKENDS
 
     def spec(self) -> ClusterSpec:
-        """The lab that is asked for."""
+        """Return the specification of the requested lab."""
         options = self.options
         return ClusterSpec(
             members=options.members,
@@ -178,15 +183,15 @@ class ClusterSource:
         )
 
     def begin(self) -> tuple[tuple[str, str], ...]:
-        """What ``--begin`` names. Raises :class:`BadInput` for what can't go wrong."""
+        """Parse the ``--begin`` options. Raises :class:`BadInput` for an invalid fault."""
         if not self.options.begin:
             return ()
-        from harness.rehearsal.faults.initial import parse  # it loads all faults
+        from harness.rehearsal.faults.initial import parse  # Imported lazily because it loads all faults.
 
         return tuple(parse(text) for text in self.options.begin)
 
     def words(self) -> str:
-        """Where the cluster comes from, for people."""
+        """Return a human-readable description of the source."""
         names = ", ".join(map(name_of, self.files))
         if self.backend is None:
             return names or "pasted text"
@@ -208,7 +213,7 @@ class ClusterSource:
 
     @property
     def lab_words(self) -> str:
-        """A description of the lab; "" for a real cluster."""
+        """Return a short description of the lab, or "" if the source is not a lab."""
         if self.backend is None or self.is_cluster:
             return ""
         return "a simulated lab" if self.backend == "sim" else f"a lab of {self.backend}"
@@ -219,16 +224,16 @@ def _flag(name: str) -> str:
 
 
 def _files_in(path: str) -> list[str]:
-    """``path`` itself, or the files in that directory."""
+    """Expand a directory to its non-hidden files. Return ``[path]`` if it is not a directory or has none."""
     try:
         inside = sorted(one for one in Path(path).iterdir() if one.is_file() and not one.name.startswith("."))
-    except OSError:  # it is no directory, or may not be read
+    except OSError:  # The path is not a directory or is not readable.
         return [path]
     return [*map(str, inside)] or [path]
 
 
 def _check_together(typed: set[str], backend: str | None, text: Sequence[str]) -> None:
-    """Raises :class:`BadInput` for a text that is missing, and for options that have no effect with this source."""
+    """Raise :class:`BadInput` if a required input is missing or an option has no effect with this source."""
     for name in ("pods", "status_files") if backend is None and "froms" not in text else ():
         if name not in text:
             prints = "kubectl -n kube-system get pod -o wide" if name == "pods" else "kubectl ko nb status (and sb)"

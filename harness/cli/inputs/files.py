@@ -19,22 +19,22 @@ def saved_plan(text: str) -> str:
 
 
 def holds_cluster(path: Path) -> bool:
-    """Whether a command could read a cluster, or a part of one, from the file ``path``."""
+    """Return whether the file ``path`` contains full or partial cluster state that a command could read."""
     try:
         if not path.is_file() or not path.stat().st_size:
             return False
         text = TextFiles().read(str(path), "")
     except (OSError, BadInput):
         return False
-    from harness.addons.pasted.reader import Text, gather  # few commands are given a file that exists already
+    from harness.addons.pasted.reader import Text, gather  # Imported lazily because the file rarely exists.
 
     try:
         return gather([Text(str(path), text)]).has_state
-    except BadInput:  # nothing about a cluster, or a damaged text
+    except BadInput:  # The file is damaged or has no cluster information.
         return is_cluster_file(text)
 
 
 def check_subject(content: bytes | str, name: str, command: str) -> None:
-    """Raises :class:`BadInput` for a cluster's file given as a plan or runbook."""
+    """Raise :class:`BadInput` if a cluster file was passed instead of a plan or runbook."""
     if is_cluster_file(content):
         raise BadInput(f"{name} tells of a cluster, not what to do there", todo=f"ovnswap {command} {name}")

@@ -25,7 +25,7 @@ OPTIONS = ("kube_context", "allow_cluster", "kubeconfig")
 def opened(
     options: ClusterOptions, *, backups: Path | None = None, changes: bool = False
 ) -> Iterator[KubernetesExecutor]:
-    """The cluster that ``options`` name. ``changes``: short-lived pods may be made in it."""
+    """Connect to the cluster that ``options`` select. ``changes`` allows the executor to create short-lived pods."""
     load()
     same_cluster.remember(same_cluster.real(options))
     executor = kube.connect(
@@ -44,7 +44,7 @@ def opened(
 
 
 def load() -> None:
-    """Import what the backend needs. Raises :class:`BadInput`, with the line that installs it, if it is not there."""
+    """Import the kube backend. Raises :class:`BadInput`, with the install command, if a dependency is missing."""
     executors.require("kube")
     with held():
         executors.load("kube")

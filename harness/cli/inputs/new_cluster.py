@@ -1,4 +1,4 @@
-"""Makes the lab that a command asks for; for a real cluster a lab like it, from what `ovnswap collect` reads."""
+"""Create the lab for a command. A real cluster is copied into a lab by using the ``ovnswap collect`` script."""
 
 from __future__ import annotations
 
@@ -29,9 +29,10 @@ from harness.util.signals import held
 
 @contextmanager
 def opened(source: ClusterSource, spec: ClusterSpec | None = None) -> Iterator[LabExecutor]:
-    """A new cluster, removed at the end: the one of the options, or ``spec``.
+    """Create a lab from ``spec``, or else from the options, and remove it on exit.
 
-    Raises :class:`BadInput` if it can't be made here, or does not form.
+    Raises :class:`BadInput` if the lab cannot be created on this machine, and :class:`OvnswapError` if its cluster does
+    not form in time.
     """
     assert source.backend is not None, "ClusterSource.of saw to it"
     spec = spec or source.spec()
@@ -56,8 +57,11 @@ def opened(source: ClusterSource, spec: ClusterSpec | None = None) -> Iterator[L
 
 
 def lab_like(source: ClusterSource) -> ClusterSource:
-    """``source`` itself, or for a real cluster a lab like it: by the files that were named, or as it is now. Nothing is
-    changed in the cluster. Its file stays, as a run can only be repeated in the same lab."""
+    """Replace a real cluster with a simulated copy of it. Return any other source unchanged.
+
+    The copy is based on the input files, or else on the cluster's current state, which is only read. The collected file
+    is kept, because a run can be reproduced only in the same lab.
+    """
     if not source.is_cluster:
         return source
     if source.files:
@@ -65,7 +69,7 @@ def lab_like(source: ClusterSource) -> ClusterSource:
     if shutil.which("kubectl") is None:
         todo = "where it is: ovnswap collect -h; then name the file that this makes"
         raise BadInput("a lab like the cluster needs kubectl, which reads it", todo=todo)
-    with cluster.opened(source.options) as found:  # sees that it is the one that is meant
+    with cluster.opened(source.options) as found:  # Connecting verifies the cluster's identity.
         where, namespace = found.api.connection.context, found.installation.namespace
     environment = dict(os.environ)
     if source.options.kubeconfig is not None:
@@ -84,6 +88,6 @@ def lab_like(source: ClusterSource) -> ClusterSource:
 
 
 def new_file(context: str) -> Path:
-    """Where a real cluster's file is kept. A context may be called ``arn:aws:eks:...:cluster/prod``."""
+    """Return a path for a collected file. The context is sanitized, as it may be ``arn:aws:eks:...:cluster/prod``."""
     name = re.sub(r"[^\w.-]+", "-", context)
     return state_directory() / "clusters" / f"{name}-{datetime.now(UTC):%Y%m%d-%H%M%S}.txt"

@@ -1,5 +1,7 @@
-"""The files that ``lint``, ``gate`` and ``rehearse`` are given: reading them, and whether they are programs that can be
-run here, such as scripts, playbooks, Makefiles and Python."""
+"""Read the input files of ``lint``, ``gate`` and ``rehearse``, and determine whether they can run on this machine.
+
+Runnable files include scripts, playbooks, Makefiles and Python programs.
+"""
 
 from __future__ import annotations
 
@@ -50,14 +52,16 @@ def is_saved_plan(content: bytes) -> bool:
 
 
 def say_left_out(content: bytes, name: str) -> None:
-    """Name the chapter of a page that is not judged."""
+    """Print a note if the document has a rollback section, because that section is not checked."""
     if not is_program(name) and (lines := rollback(content.decode(errors="replace"))):
         say(f"note: {name}:{lines[0]}: the rollback is not judged; to have it judged, give it a file of its own")
 
 
 def check_alone(content: bytes, name: str, label: str) -> None:
-    """Raise :class:`BadInput` for a file with several procedures, because a finding in one may not matter for the
-    other. ``label``: key of the label that places ovn-central."""
+    """Raise :class:`BadInput` if a file has several procedures, because a finding in one may not apply to another.
+
+    ``label`` is the key of the label by which ovn-central selects nodes.
+    """
     found = runbook.outline(content, name, label)
     if len(found) < 2:
         return
@@ -69,12 +73,12 @@ def check_alone(content: bytes, name: str, label: str) -> None:
 
 
 def calls_others(name: str) -> bool:
-    """Whether a program that can be run here calls files beside it, which may hold its commands."""
+    """Return whether the program can run here and calls neighboring files, which may contain its commands."""
     return not unavailable(name) and bool(called(Path(name), read(Path(name)))[1])
 
 
 def to_fill_in(data: bytes) -> str:
-    """What somebody has to put into a script before it can be run; "" if nothing."""
+    """Return a message about the first placeholder that must be filled in before the script can run, or ""."""
     found = re.search(
         r"(?m)^.*\b(?:kubectl|ssh) .*?(?<![<\w])(<[A-Za-z](?:[^<>\n]*[^<>\s])?>)", data.decode(errors="replace")
     )
@@ -82,18 +86,21 @@ def to_fill_in(data: bytes) -> str:
 
 
 def unavailable(name: str = "") -> str:
-    """Why the program ``name``, or any, can't be run here; "" if it can. Pages and shell scripts are played."""
+    """Return why the program ``name`` (default: any program) cannot run here, or "" if it can.
+
+    Documents and shell scripts can always run, because they are interpreted.
+    """
     from harness.addons.runbooks.execution import script_run as scripts
 
     return "" if name and is_played(name) else scripts.unavailable()
 
 
 ARGUMENTS = "harness.arguments"
-"""In the context's ``meta``: what stands behind ``--``."""
+"""The key in click's ``Context.meta`` for the arguments after ``--``."""
 
 
 class RunsPrograms(SectionCommand):
-    """A command that hands what stands behind ``--`` to the program that it runs."""
+    """A command that passes the arguments after ``--`` to the program that it runs."""
 
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
         at = args.index("--") if "--" in args else len(args)
@@ -103,5 +110,5 @@ class RunsPrograms(SectionCommand):
         except click.MissingParameter:
             if at == len(args):
                 raise
-            ctx.meta[ARGUMENTS] = ()  # it stands before the file, whose name begins with a dash
+            ctx.meta[ARGUMENTS] = ()  # Here, -- precedes a file name that starts with a dash.
             return super().parse_args(ctx, args)

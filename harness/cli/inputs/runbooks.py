@@ -1,4 +1,4 @@
-"""Chooses the procedure of a runbook that is rehearsed, and a lab that it fits."""
+"""Select the runbook procedure to rehearse, and a lab that matches it."""
 
 from __future__ import annotations
 
@@ -24,24 +24,30 @@ from harness.rehearsal.lab_setup import opened
 
 @dataclass(frozen=True, slots=True)
 class Book:
-    """A runbook as the user named it: ``content`` and ``name`` of the file, the lab's ``node`` that it is applied to,
-    and the ``verb`` of the chosen procedure ("": the first one)."""
+    """A runbook selected by the user.
+
+    ``content`` and ``name`` come from the file. ``node`` is the lab node to apply it to. ``verb`` selects the
+    procedure, where "" means the first.
+    """
 
     content: bytes
     name: str
     node: str
     verb: str
     theirs: bool = False
-    """Whether the lab copies a cluster of the user, so that server ids in the runbook are valid there."""
+    """Whether the lab copies the user's cluster, so that the runbook's server IDs are valid in it."""
     once: bool = False
-    """Whether a single run is asked for, which gives no verdict and may end before the runbook does."""
+    """Whether a single run was requested. Such a run gives no overall verdict, so it may skip the runbook's end."""
     plan: Plan | None = None
     """The plan, if the file is a saved plan that is to be applied to another node."""
 
 
 def lab_for(context: click.Context, asked: ClusterSpec, written: runbook.WrittenFor, node: str) -> ClusterSpec:
-    """The lab for a runbook's procedure: the cluster that the runbook describes. If the user gave the number of members
-    or spares, or a ``node`` that this cluster lacks, it is the lab of the options."""
+    """Return the lab for a runbook procedure, which by default is the cluster that the runbook describes.
+
+    Base it on ``asked`` instead if the user set the number of members or spares, or chose a ``node`` outside that
+    cluster.
+    """
     sources = {context.get_parameter_source(option) for option in ("members", "spares")}
     sized = bool(sources & {ParameterSource.COMMANDLINE, ParameterSource.ENVIRONMENT})
     own = written.spec
@@ -53,8 +59,10 @@ def lab_for(context: click.Context, asked: ClusterSpec, written: runbook.Written
 def in_its_lab(
     context: click.Context, book: Book, asked: ClusterSpec, *, theirs: bool, once: bool
 ) -> tuple[Wanted, ClusterSpec, bool | None]:
-    """(procedure, its lab, whether the lab is the cluster that the runbook describes). The last one is None for a lab
-    that copies the user's cluster, and for files that ``ovnswap plan`` wrote."""
+    """Return the procedure, its lab, and whether that lab is the cluster that the runbook describes.
+
+    The last value is None if the lab copies the user's cluster or ``ovnswap plan`` wrote the file.
+    """
     book = replace(book, theirs=theirs, once=once)
     with reading(book.name):
         written = [] if theirs or book.plan else runbook.written_for(book.content, book.name, book.verb)
@@ -66,12 +74,12 @@ def in_its_lab(
 
 
 def bound(book: Book, spec: ClusterSpec) -> Wanted:
-    """The procedure with the names of the lab ``spec``. Raises :class:`BadInput` if it does not fit there."""
+    """Bind the runbook's procedure to the nodes of the lab ``spec``. Raises :class:`BadInput` if they do not match."""
     with closing(opened(Case(Wanted("runbook", "remove", ""), spec))) as lab:
         view = lab.view()
     saved = (replace(book.plan, bound=None), ()) if book.plan else runbook.saved(book.content, book.name)
     if saved is not None:
-        from harness.rehearsal.campaign import check_targets  # lint uses this file, and needs no rehearsal
+        from harness.rehearsal.campaign import check_targets  # Imported lazily because lint does not need rehearsals.
 
         plan = saved[0]
         if book.verb not in ("", plan.verb):
@@ -90,7 +98,7 @@ def bound(book: Book, spec: ClusterSpec) -> Wanted:
         say(f"note: {book.name} has {len(found)} procedures; the first is rehearsed: {first.verb}. See also {others}")
     _check_part(book.name, first.verb, first.node, view)
     plan = first.beginning()
-    if first.ends and not book.once:  # a verdict must not rest on a part of the procedure
+    if first.ends and not book.once:  # A verdict must not be based on only part of the procedure.
         text, why = next((one.text, one.why) for one in first.stops if one.line == first.ends)
         todo = "ovnswap gate judges what comes before it, and --calm tells how that goes"
         raise BadInput(f"{book.name}:{first.ends}: can't be tried: {text[:120]}", why=why, todo=todo)
@@ -104,15 +112,14 @@ def _lacks(book: Book) -> BadInput:
 
 
 def _check_part(name: str, verb: str, node: Node, view: ClusterView) -> None:
-    """Raises :class:`BadInput` if there is nothing to do: the node to add is a member already, or the one to remove is
-    none."""
+    """Raise :class:`BadInput` if the node to add is already a member, or the node to remove is not a member."""
     hosts = [health.member_hosts(view, database) for database in DATABASES]
     there = [node.address in known for known in hosts]
     if verb == "add" and all(there):
         others = [one.name for one in view.nodes if not any(one.address in known for known in hosts)]
         todo = f"--node {' or '.join(others)}" if others else "--spares 1 makes a node that can come in"
         raise BadInput(f"{name} brings in {node.name}, which is a member here", todo=todo)
-    if verb == "remove" and all(hosts) and not any(there):  # the members are not known where no server answers
+    if verb == "remove" and all(hosts) and not any(there):  # The membership is unknown if no server responds.
         others = [one.name for one in view.nodes if any(one.address in known for known in hosts)]
         todo = f"--node {' or '.join(others)}"
         raise BadInput(f"{name} takes out {node.name}, which is no member here", todo=todo)

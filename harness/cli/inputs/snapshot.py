@@ -1,4 +1,4 @@
-"""Reads a command's cluster once: from files, through a kubeconfig, or in a lab."""
+"""Read the state of a command's cluster once, from files, through a kubeconfig or from a lab."""
 
 from __future__ import annotations
 
@@ -23,15 +23,14 @@ from harness.operations import connection
 from harness.report.status import Change
 
 OLD = 2
-"""Age in hours from which an answer begins with the age of the cluster's file."""
+"""The age in hours at which a cluster file is old enough for verdicts to be prefixed with its age."""
 
 _KUBERNETES_NAME = re.compile(r"[a-z0-9]([-.a-z0-9]{0,251}[a-z0-9])?")
 
 
 @dataclass(frozen=True, slots=True)
 class ClusterSnapshot:
-    """A cluster as read-only commands see it, with the description of its source, and notes about what was assumed or
-    could not be read."""
+    """The cluster state for read-only commands, with its source and notes on assumptions and unreadable input."""
 
     view: ClusterView
     words: str
@@ -40,32 +39,32 @@ class ClusterSnapshot:
     unread: tuple[Unread, ...] = ()
     notes: tuple[str, ...] = ()
     change: Change | None = None
-    """The run that is under way on the cluster, or was cut off."""
+    """The run that is in progress on the cluster or was interrupted, if any."""
     read_at: datetime | None = field(default_factory=lambda: datetime.now(UTC))
-    """When the cluster was read, by the newest cluster's file; None where no text tells."""
+    """The time at which the cluster was read. For files, this is the newest timestamp, or None if they have none."""
     example: bool = False
-    """Whether it is a lab that nobody asked for (:attr:`ClusterSource.unnamed`)."""
+    """Whether this is an example lab that the user did not request (:attr:`ClusterSource.unnamed`)."""
 
     @property
     def age(self) -> str:
-        """How long ago the cluster was read; "" if that is less than :data:`OLD`, or not known."""
+        """Format the age of the data. Return "" if it is unknown or less than :data:`OLD` hours."""
         hours = (datetime.now(UTC) - self.read_at).total_seconds() / 3600 if self.read_at else 0
         return "" if hours < OLD else f"{hours:.0f} hours" if hours < 48 else f"{hours / 24:.0f} days"
 
 
 def look(source: ClusterSource, *, partly: bool = False, whole: bool = True) -> ClusterSnapshot:
-    """Read the cluster once; a lab is made for that, and removed. ``partly`` and ``whole`` as in :func:`read`."""
+    """Read the cluster once, creating a temporary lab if needed. See :func:`read` for ``partly`` and ``whole``."""
     if source.backend is None:
         return read(source, partly=partly, whole=whole)
     if source.is_cluster:
-        from harness.operations.history import change_on, looked_at  # loads the runner
+        from harness.operations.history import change_on, looked_at  # Imported lazily because it loads the runner.
 
         with cluster.opened(source.options) as real:
             view, files = looked_at(real)
             check_names(view)
             change = change_on(real, view)
             return ClusterSnapshot(view, connection.words(real), files, change=change)
-    from harness.cli.inputs import new_cluster as labs  # loads the simulator
+    from harness.cli.inputs import new_cluster as labs  # Imported lazily because it loads the simulator.
 
     with labs.opened(source) as lab:
         view = lab.view()
@@ -74,8 +73,11 @@ def look(source: ClusterSource, *, partly: bool = False, whole: bool = True) -> 
 
 
 def read(source: ClusterSource, *, partly: bool = False, whole: bool = True) -> ClusterSnapshot:
-    """The cluster from the files of ``--from`` and of the single options. Each file is recognised by its content.
-    ``partly``: one server's status is enough. Unless all files have to be ``whole``, damaged ones are left out."""
+    """Read the cluster from the files of ``--from``, ``--pods``, ``--status`` and ``--nodes``.
+
+    Each file's type is detected from its content. If ``partly`` is true, the status of one server is sufficient. If
+    ``whole`` is false, damaged files are skipped.
+    """
     options, files, names = source.options, TextFiles(), ", ".join(map(name_of, source.files))
     given = [("", path) for path in source.files]
     given += [("--pods", options.pods)] if options.pods else []
@@ -104,7 +106,7 @@ def read(source: ClusterSource, *, partly: bool = False, whole: bool = True) -> 
             known = combine(texts)
         except BadInput as error:
             damage = {} if whole else {text: wrong for text in texts if (wrong := _damage(text))}
-            if len(damage) in (0, len(texts)):  # most likely the unreadable file was to have what is missing
+            if len(damage) in (0, len(texts)):  # An unreadable file probably held the missing data.
                 raise (unreadable[0][1] if unreadable else error) from None
             known = combine([text for text in texts if text not in damage])
             unreadable += [(text.name, wrong) for text, wrong in damage.items()]
@@ -126,7 +128,7 @@ def read(source: ClusterSource, *, partly: bool = False, whole: bool = True) -> 
 
 
 def _damage(text: Text) -> BadInput | None:
-    """The error that ``text`` causes by itself, whatever the other texts say."""
+    """Return the error from parsing ``text`` on its own, or None."""
     try:
         gather([text])
     except BadInput as error:
@@ -135,20 +137,20 @@ def _damage(text: Text) -> BadInput | None:
 
 
 def told(found: ClusterSnapshot) -> list[str]:
-    """What the cluster was read from, what could not be read, and what was assumed in its place."""
+    """Format the cluster's source, the input that could not be read, and the assumptions made."""
     unread = [f"not read: {one.name}, line {one.line}: {one.cause}: {one.text}" for one in found.unread]
     assumed = [f"assumed: {'; '.join(found.assumptions)}"] if found.assumptions else []
     return [f"from: {found.words}", *(f"note: {words}" for words in found.notes), *unread, *assumed]
 
 
 def say_assumptions(found: ClusterSnapshot) -> None:
-    """:func:`told` on stderr, for results that have no place for it."""
+    """Print the lines of :func:`told` to stderr, for output formats that cannot include them."""
     for line in told(found):
         say(line)
 
 
 def check_names(view: ClusterView) -> None:
-    """Raises :class:`BadInput` for names that Kubernetes does not allow, because names become part of commands."""
+    """Raise :class:`BadInput` for names that Kubernetes does not allow, because names are inserted into commands."""
     for kind, names in (("node", [n.name for n in view.nodes]), ("pod", [p.name for p in view.pods])):
         for name in names:
             if not _KUBERNETES_NAME.fullmatch(name):

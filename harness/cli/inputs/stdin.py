@@ -1,4 +1,4 @@
-"""Whether something was piped into a command that names no cluster."""
+"""Detect piped input for commands that were not given a cluster."""
 
 from __future__ import annotations
 
@@ -12,17 +12,17 @@ from typing import Any
 from harness.cli.output import say
 
 SILENCE = 10
-"""Seconds after which a pipe that says nothing is left out: programs that start others often leave one open."""
+"""The seconds after which an idle pipe is ignored. Parent processes often leave an unused pipe open."""
 
 
 def is_given() -> bool:
-    """Whether standard input is a file or a pipe with text in it, which can still be read then.
+    """Return whether stdin is a file or pipe that contains text. The text remains available for reading.
 
-    A terminal, /dev/null, a socket and a closed descriptor are no input: that is how cron, CI and services start
-    programs.
+    Terminals, /dev/null, sockets and closed descriptors do not count as input, because cron, CI and services start
+    programs with them.
     """
     stream: Any = sys.stdin and sys.stdin.buffer
-    if isinstance(stream, io.BytesIO):  # a program that calls the command gives it text
+    if isinstance(stream, io.BytesIO):  # An in-process caller supplied the input.
         return bool(stream.getvalue()[stream.tell() :].strip())
     try:
         kind = os.fstat(stream.fileno()).st_mode if stream else 0
@@ -30,14 +30,14 @@ def is_given() -> bool:
             part = stream.peek(1)
             if not part or part.strip():
                 return bool(part)
-            stream.read(len(part))  # a blank line may be all that comes
-    except OSError:  # also what a test's stand-in for it raises
+            stream.read(len(part))  # Skip whitespace, which may be the only input.
+    except OSError:  # Test replacements for stdin also raise this.
         pass
     return False
 
 
 def _speaks(pipe: io.BufferedReader) -> bool:
-    """Whether anything comes through ``pipe``, or its end, within :data:`SILENCE`."""
+    """Return whether ``pipe`` has data or reaches end of file within :data:`SILENCE` seconds."""
     if select.select([pipe], [], [], 1)[0]:
         return True
     say(f"waiting up to {SILENCE} s for standard input")

@@ -1,4 +1,4 @@
-"""How much is tried: ``--time-budget``, and ``--at-least``, which holds whatever the time budget."""
+"""The options ``--time-budget`` and ``--at-least``. The minimum coverage applies regardless of the budget."""
 
 from __future__ import annotations
 
@@ -17,13 +17,13 @@ at_least_option = click.option(
 
 
 def enough(code: ExitCode, tried: str, least: str | None) -> ExitCode:
-    """``code``, unless all is well so far and less than ``least`` was ``tried``."""
+    """Return ``code``, but replace OK with INCONCLUSIVE if the coverage ``tried`` is below ``least``."""
     short = least is not None and EXTENTS.index(tried) < EXTENTS.index(least)
     return ExitCode.INCONCLUSIVE if short and code is ExitCode.OK else code
 
 
 def seconds_of(text: str) -> float:
-    """``90``, ``90s``, ``5m`` or ``1h`` in seconds. Raises :class:`BadInput` for anything else, and for nothing."""
+    """Convert ``90``, ``90s``, ``5m`` or ``1h`` to seconds. Raises :class:`BadInput` if it is invalid or zero."""
     match = re.fullmatch(r"([0-9]+(?:\.[0-9]+)?)([smh]?)", text.strip())
     seconds = float(match[1]) * {"": 1, "s": 1, "m": 60, "h": 3600}[match[2]] if match else 0.0
     if seconds <= 0:

@@ -24,7 +24,7 @@ DIRECTORY = click.Path(path_type=Path, file_okay=False)
 
 
 def together(*options: Decorator) -> Decorator:
-    """One decorator that applies all of ``options``; help texts list them in this order."""
+    """Combine ``options`` into one decorator. The help lists them in the given order."""
 
     def add(function: Any) -> Any:
         for option in reversed(options):
@@ -35,7 +35,7 @@ def together(*options: Decorator) -> Decorator:
 
 
 def section(title: str, *options: Decorator) -> Decorator:
-    """``options`` below ``title``."""
+    """Return a decorator that adds ``options`` under the help heading ``title``."""
 
     def add(function: Any) -> Any:
         there = len(getattr(function, "__click_params__", ()))
@@ -48,7 +48,7 @@ def section(title: str, *options: Decorator) -> Decorator:
 
 
 def shared_option(*names: str, **settings: Any) -> Decorator:
-    """An option that has the same variable in every subcommand, such as OVNSWAP_BACKEND."""
+    """Declare an option whose environment variable, such as OVNSWAP_BACKEND, is the same in every subcommand."""
     long = next(name for name in names if name.startswith("--"))
     variable = "OVNSWAP_" + long.removeprefix("--").replace("-", "_").upper()
     return click.option(*names, envvar=variable, **settings)
@@ -65,8 +65,10 @@ from_option = shared_option(
 
 
 def _text_options(*, hidden: bool = False) -> Decorator:
-    """What kubectl printed, each text by an option of its own. ``hidden``: they are taken only to be answered in one
-    clear line."""
+    """Declare a separate option for each kind of kubectl output.
+
+    If ``hidden`` is set, the options are omitted from the help and accepted only to produce a clear error message.
+    """
     option = partial(shared_option, hidden=hidden)
     return together(
         option("--pods", metavar="FILE", help="What `kubectl -n kube-system get pod -o wide` printed; - reads stdin."),
@@ -136,25 +138,25 @@ kubeconfig_options = together(
 
 
 def _sources(*, texts: bool, kubeconfig: bool = True) -> Decorator:
-    """Where the cluster comes from. Unless ``texts`` are read, their options are hidden."""
+    """Declare the options that select a cluster. Those for kubectl output are hidden unless ``texts`` is set."""
     text = section(TEXTS, _text_options(hidden=not texts))
     real = [section(KUBE, kubeconfig_options)] if kubeconfig else []
     return together(section("Which cluster", from_option, _backend), text, *real, section(LAB, _lab))
 
 
 source_options = _sources(texts=True)
-"""Where the cluster comes from: files, a lab, or a kubeconfig."""
+"""The options that select a cluster from files, a lab or a kubeconfig."""
 
 lab_options = _sources(texts=False, kubeconfig=False)
-"""A lab, which may be like a cluster's file; options for text are taken too, to be answered in one clear line."""
+"""The options for a lab, which may copy a cluster file. Text options are accepted only to give a clear error."""
 
 run_options = _sources(texts=False)
-"""A lab, or a cluster of a kubeconfig; files and options for text as in :data:`lab_options`."""
+"""The options that select a lab or a real cluster. Files and text options work as in :data:`lab_options`."""
 
 namespace_option = click.option("-n", "--namespace", metavar="NAME", help="Kube-OVN's namespace. Default: found.")
 
 cluster_options = together(namespace_option, kubeconfig_options)
-"""A cluster of a kubeconfig."""
+"""The options that select a real cluster from a kubeconfig."""
 
 
 def file_names(_context: click.Context, _parameter: click.Parameter, beginning: str) -> list[CompletionItem]:
@@ -162,7 +164,7 @@ def file_names(_context: click.Context, _parameter: click.Parameter, beginning: 
 
 
 files_argument = click.argument("files", metavar="[FILE]...", nargs=-1, shell_complete=file_names)
-"""Files of ``--from`` that stand last, without the option."""
+"""Trailing file arguments, which are equivalent to ``--from``."""
 
 
 def _as_json(context: click.Context, _parameter: click.Parameter, form: str | None) -> str | None:
@@ -173,7 +175,7 @@ def _as_json(context: click.Context, _parameter: click.Parameter, form: str | No
 
 
 def output_options(*forms: str) -> Decorator:
-    """``-o`` with ``forms`` and ``-f``. Where there is JSON, the same can be had as YAML."""
+    """Declare ``-f``, and ``-o`` with the formats ``forms``. YAML is added if JSON is one of them."""
     choice = click.Choice((*forms, *(["yaml"] if "json" in forms else [])))
     return together(
         shared_option("-o", "--output", "form", type=choice, callback=_as_json, help=f"Default: {forms[0]}."),
@@ -199,14 +201,14 @@ recovery_options = together(
         help="Take the copy on NODE, or NODE/FILE. Default: the one that goes furthest.",
     ),
 )
-"""The nodes that are lost for good, and the node whose copy is taken."""
+"""The options of ``recover``: the permanently lost nodes, and the node whose copy is used."""
 
 removal_options = click.option(
     "--from-kubernetes",
     is_flag=True,
     help="Go on when NODE is out of both databases: drain it, stop it, and delete its chassis and its Node object.",
 )
-"""Whether the node leaves Kubernetes, too."""
+"""The option that also removes the node from Kubernetes."""
 
 acceptance_options = together(
     click.option(
@@ -219,7 +221,7 @@ acceptance_options = together(
         "while nobody else changes the cluster.",
     ),
 )
-"""What refusals of a change may offer."""
+"""The options that a refusal may suggest in order to allow a change."""
 
 
 class ProcedureName(click.ParamType):  # type: ignore[type-arg]  # Older click releases have no type parameter.
@@ -260,4 +262,4 @@ procedure_options = together(
         "Default: on one in 50.",
     ),
 )
-"""Which procedure, and what the operator accepts."""
+"""The options that select and configure the procedure."""

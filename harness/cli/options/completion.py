@@ -1,4 +1,4 @@
-"""Completes the names of nodes in a shell, from the cluster that the command line or the environment names."""
+"""Shell completion for node names, based on the cluster that the command line or environment selects."""
 
 from __future__ import annotations
 
@@ -13,27 +13,30 @@ from harness.cli.options.values import ClusterOptions
 from harness.errors import OvnswapError
 
 USUAL_FILE = "cluster.txt"
-"""Is read if no cluster is named yet: files stand behind the node, so they are typed later."""
+"""The file to read if no cluster is specified yet. File arguments follow the node, so they are entered later."""
 
 
 def members(context: click.Context, _parameter: click.Parameter, beginning: str) -> list[str]:
-    """The nodes that have ovn-central's label or its pod."""
+    """Complete the names of nodes that have the ovn-central label or an ovn-central pod."""
     return [name for name, is_member in _nodes(context).items() if is_member and name.startswith(beginning)]
 
 
 def others(context: click.Context, _parameter: click.Parameter, beginning: str) -> list[str]:
-    """The nodes that may come in."""
+    """Complete the names of nodes that are not members and could be added."""
     return [name for name, is_member in _nodes(context).items() if not is_member and name.startswith(beginning)]
 
 
 def _nodes(context: click.Context) -> dict[str, bool]:
-    """Whether each node is a member, by its name. Nothing if the cluster can't be read: a shell has no place for an
-    error. A real cluster is asked only if it is named twice, as for any command, and none of its pods is entered."""
+    """Map each node name to whether the node is a member.
+
+    Return an empty mapping if the cluster cannot be read, because completion cannot display errors. As in other
+    commands, a real cluster must be identified by both context and UID. No command is executed in its pods.
+    """
     from harness.addons.pasted.reader import Text, read_cluster
     from harness.cli.inputs.files import TextFiles
     from harness.cluster import CENTRAL
 
-    line = split_arg_string(os.environ.get("COMP_WORDS", ""))  # click leaves out what stands behind the cursor
+    line = split_arg_string(os.environ.get("COMP_WORDS", ""))  # click omits the words after the cursor.
     behind = [word.partition("=")[2] or word for word in line[1:] if word.partition("=")[2] or word[:1] != "-"]
     options = ClusterOptions.of({name: value for name, value in context.params.items() if value is not None})
     named = [*options.froms, *options.files, *behind]

@@ -1,4 +1,4 @@
-"""The options of every command that carries out a plan, and their values."""
+"""The options shared by all commands that run a plan, and their parsed values."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ from harness.operations.stop_control import Conditions
 from harness.runner import Pace
 
 _TRACES = ("report", "journal", "backups", "path", "form", "yes")
-"""Options that say nothing of what is done."""
+"""The options that affect only output and confirmation, and not the change itself."""
 
 traces_options = together(
     output_options("text", "json"),
@@ -48,7 +48,7 @@ traces_options = together(
         ),
     ),
 )
-"""Where a run's traces go, and how it is confirmed."""
+"""The options for a run's output files, confirmation and pace."""
 
 control_options = together(
     click.option(
@@ -87,12 +87,12 @@ control_options = together(
         help="kube: only ask the API server whether it would take the plan's patches.",
     ),
 )
-"""When a run ends early."""
+"""The options that control whether a run starts and when it stops early."""
 
 
 @dataclass(frozen=True, slots=True)
 class Run:
-    """How a run is done, and where its traces go. ``command`` is what was typed, without where the traces go."""
+    """The parsed options of a run. ``command`` is the command line without its output options."""
 
     command: str
     stamp: str
@@ -110,7 +110,7 @@ class Run:
 
     @classmethod
     def of(cls, context: click.Context) -> Run:
-        """From the command's options. Raises :class:`BadInput` for a file that can't be written."""
+        """Read the command's options. Raises :class:`BadInput` if an output file is not writable."""
         given = context.params
         check_writable(given["path"])
         check_writable(given["report"])
@@ -121,7 +121,7 @@ class Run:
         return cls(typed(context), stamp, pace=Pace(given["pace"]), conditions=ends, **{one: given[one] for one in own})
 
     def run_id(self, backend: str) -> str:
-        """Names the run, in its journal and on the cluster's lock."""
+        """Return the ID that identifies the run in its journal and on the cluster's lock."""
         return f"{backend}-{self.stamp}"
 
     def journal_path(self, backend: str) -> Path:
@@ -144,7 +144,7 @@ class Run:
 
 
 def typed(context: click.Context) -> str:
-    """The command as it was given, without the options for its traces and without ``--yes``."""
+    """Reconstruct the command line, omitting the output options and ``--yes``."""
     words = context.command_path.split()[1:]
     words = ["ovnswap", *(word for word in words if word != "saved")]
     for one in context.command.params:

@@ -1,4 +1,4 @@
-"""The values of options, with their types. :mod:`.common` declares them for click."""
+"""Typed containers for parsed option values. :mod:`.common` declares the options for click."""
 
 from __future__ import annotations
 
@@ -14,17 +14,17 @@ from harness.cluster.version_overrides import override_versions
 
 @dataclass(frozen=True, slots=True)
 class Options:
-    """A group of options. Its fields have the names of click's parameters."""
+    """The base class for a group of options. Field names must match click's parameter names."""
 
     @classmethod
     def of(cls, params: Mapping[str, Any]) -> Self:
-        """From what click has parsed. A field keeps its default if the command lacks that option."""
+        """Build an instance from click's parsed parameters. Options that the command lacks keep their defaults."""
         return cls(**{field.name: params[field.name] for field in fields(cls) if field.name in params})
 
 
 @dataclass(frozen=True, slots=True)
 class ClusterOptions(Options):
-    """The options that name a cluster: files, a lab, or a kubeconfig."""
+    """The options that select a cluster from files, a lab or a kubeconfig."""
 
     backend: str | None = None
     files: tuple[str, ...] = ()
@@ -48,5 +48,5 @@ class ClusterOptions(Options):
 
 
 def versions_of(options: ClusterOptions, known: Versions = EXAMPLE_VERSIONS) -> Versions:
-    """``known``, replaced by the releases of the command line. Raises :class:`BadInput` for invalid ones."""
+    """Return ``known`` with the command line's release overrides. Raises :class:`BadInput` if one is invalid."""
     return override_versions(known, options.kubernetes, options.kube_ovn, options.ovs)

@@ -1,5 +1,7 @@
-"""The verbs of ``plan``, ``apply`` and their like: the changes and recoveries that can be asked for, or a saved plan in
-their place. Options may stand before or after the verb."""
+"""The verbs of ``plan``, ``apply`` and similar commands. Each verb requests a change or a recovery.
+
+Some commands accept a saved plan instead of a verb. Options may appear before or after the verb.
+"""
 
 from __future__ import annotations
 
@@ -25,24 +27,25 @@ from harness.procedures.plan import load
 from harness.procedures.request import Wanted
 
 VALUE_OF = "--verb"
-"""Option whose value may be a word like ``remove``, which is not the verb then."""
+"""The option whose value, such as ``remove``, must not be mistaken for the verb."""
 
 
 class VerbGroup(SectionGroup):
-    """Brings the verb to the front: ``plan --pods FILE remove NODE`` is ``plan remove NODE --pods FILE``."""
+    """A group that moves the verb first: ``plan --pods FILE remove NODE`` becomes ``plan remove NODE --pods FILE``."""
 
     command_class = SectionCommand
     otherwise = ""
-    """Name of a hidden command for arguments without a verb, used if :meth:`recognise` accepts one of them."""
+    """The hidden subcommand to use if there is no verb and :meth:`recognise` accepts an argument."""
 
     def recognise(self, _argument: str) -> bool:
-        """Whether an argument is one for :attr:`otherwise`."""
+        """Return whether the argument should be handled by the :attr:`otherwise` subcommand."""
         return False
 
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
         args = args if ctx.resilient_parsing else expand_procedure_argument(args, self.commands.values())
         subjects = [at for at, word in enumerate(args) if word in self._verbs or self.recognise(word)]
-        if args[:1] == ["-f"] and subjects == [1] and args[1] not in self._verbs:  # as with kubectl apply -f
+        # The user expects -f to work as in kubectl apply.
+        if args[:1] == ["-f"] and subjects == [1] and args[1] not in self._verbs:
             raise BadInput("-f names a file to write", todo=f"ovnswap {self.name} {shlex.join(args[1:])}")
         if args and args[0] not in self.commands:
             is_option = args[0].startswith("-")
@@ -56,7 +59,7 @@ class VerbGroup(SectionGroup):
     def resolve_command(
         self, ctx: click.Context, args: list[str]
     ) -> tuple[str | None, click.Command | None, list[str]]:
-        """Explains a wrong word before click does: it may be a file in the wrong place, or the misspelt name of one."""
+        """Resolve the verb. Give a clearer error than click's for a misplaced or misspelled file name."""
         verbs, word = self._verbs, args[0]
         if word not in self.commands and not self.otherwise and Path(word).exists():
             ctx.fail(f"a file stands last: {ctx.command_path} {'|'.join(verbs)} NODE {word}")
@@ -71,7 +74,7 @@ class VerbGroup(SectionGroup):
 
 
 PLANS = (".json", ".yaml", ".yml")
-"""Endings of saved plans."""
+"""The file extensions of saved plans."""
 
 
 class PlanGroup(VerbGroup):
@@ -84,7 +87,7 @@ class PlanGroup(VerbGroup):
 
 
 class FileGroup(PlanGroup):
-    """A :class:`PlanGroup` that takes any file, and ``-``. ``endings`` tell a misspelt file name from a verb."""
+    """A :class:`PlanGroup` that accepts any file or ``-``. ``endings`` distinguish a misspelled file from a verb."""
 
     endings: tuple[str, ...] = PLANS
 
@@ -94,7 +97,7 @@ class FileGroup(PlanGroup):
         return "/" in argument or argument.lower().endswith(self.endings) or Path(argument).is_file()
 
 
-# -- the changes that can be asked for ---------------------------------------------------------------------------------
+# -- Verbs --
 
 _node = partial(click.argument, "node", metavar="NODE", shell_complete=members)
 
@@ -121,12 +124,12 @@ VERBS: dict[str, tuple[str, tuple[Decorator, ...]]] = {
     ),
     "recover": ("Build the databases anew when most members are lost. Takes the last copy.", (recovery_options,)),
 }
-"""Each change's help, and its own arguments and options."""
+"""The help text of each verb, and its specific arguments and options."""
 
 
 @dataclass(frozen=True, slots=True)
 class ChangeOptions(Options):
-    """The nodes of a change, and how it is to be made."""
+    """The target nodes and procedure options of a change."""
 
     node: str = ""
     spare: str | None = None
@@ -140,14 +143,16 @@ class ChangeOptions(Options):
 
 
 def add_verbs(group: click.Group, options: Decorator, carry_out: Callable[..., None]) -> None:
-    """Give ``group`` a subcommand for each of :data:`VERBS`, which takes ``options`` besides. ``carry_out`` gets the
-    context, the change that is wanted, and all options by their names."""
+    """Add a subcommand to ``group`` for each of :data:`VERBS`, with ``options`` in addition to its own.
+
+    Each subcommand calls ``carry_out`` with the context, the requested change, and all parameters as keyword arguments.
+    """
     for name, (words, own) in VERBS.items():
 
         def command(context: click.Context, /, *, verb: str = name, files: tuple[str, ...], **_: object) -> None:
             given = ChangeOptions.of(context.params)
             spare = given.spare or ""
-            if verb == "replace" and not spare:  # a word behind OLD that names no file is most likely the new node
+            if verb == "replace" and not spare:  # An argument after OLD that is not a file is probably the new node.
                 meant = [one for one in files if not Path(one).exists() and one not in ("with", "by", "to")]
                 todo = f"--with {meant[0] if meant else 'NEW'}; ovnswap status shows which nodes are no members"
                 raise BadInput("Missing option '--with'", todo=todo)
@@ -164,7 +169,7 @@ def add_verbs(group: click.Group, options: Decorator, carry_out: Callable[..., N
 
 
 def add_saved(group: click.Group, options: Decorator, carry_out: Callable[..., None], words: str) -> None:
-    """Give ``group``, a :class:`PlanGroup`, the subcommand for a saved plan; ``words`` are its help."""
+    """Add the subcommand for a saved plan to ``group``, a :class:`PlanGroup`. ``words`` is its help text."""
 
     def saved(context: click.Context, /, file: str, **values: object) -> None:
         text = TextFiles().read(file, "plan")
@@ -178,9 +183,9 @@ def add_saved(group: click.Group, options: Decorator, carry_out: Callable[..., N
 
 
 def lab_for(wanted: Wanted | None, spec: ClusterSpec) -> ClusterSpec:
-    """``spec``, with what ``wanted`` needs: a backup is put back into the installation that it is of.
+    """Adapt the lab ``spec`` to ``wanted``. For a restore, the lab takes the identity of the backup's installation.
 
-    Raises :class:`BadInput` for a file that is no backup.
+    Raises :class:`BadInput` if the file is not a backup.
     """
     if wanted is None or wanted.verb != "restore":
         return spec
