@@ -228,7 +228,7 @@ def gate(context: click.Context, /, subjects: tuple[str, ...], search_root: Path
     make_directory(asked.report)
     directory = asked.corpus or corpus_stage.beside()
     settings = Settings(
-        # --runs disables the default time budget, so that a busy machine does not reduce the coverage.
+        # Except with --mutants, --runs disables the default time budget, so a busy machine does not reduce coverage.
         budget=asked.budget(FOR_MUTANTS if asked.mutants else "all" if asked.runs else BUDGET),
         runs=asked.runs,
         jobs=asked.jobs or os.cpu_count() or 1,

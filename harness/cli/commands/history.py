@@ -81,7 +81,7 @@ def _list(options: ClusterOptions, form: str | None, path: Path | None) -> None:
     elif records:
         head, *rows = columns((HEAD, *((clean(r.run_id), clean(r.state), clean(r.step) or "-", "") for r in records)))
         lines = [head]
-        for record, row in zip(records, rows, strict=True):  # The time and user go on a second line to fit 80 columns.
+        for record, row in zip(records, rows, strict=True):  # Put the time and user on a second line to fit 80 columns.
             lines += wrapped(clean(record.words), row.ljust(head.index(HEAD[-1])))
             by = f"by {record.who}@{record.host}" if record.host else ""
             lines += ["  " + clean(", ".join(filter(None, (record.began, by, "in a lab" * in_a_lab(record.run_id)))))]
