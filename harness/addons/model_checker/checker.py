@@ -1,7 +1,7 @@
-"""A bounded model checker for changes of raft's membership: proves that nothing breaks, or finds the shortest
-violation.
+"""Search a bounded model of Raft membership changes for the shortest violation, or prove that there is none.
 
-Breadth first over :class:`harness.addons.model_checker.model.Model`; the README beside it says what that covers.
+The search is breadth-first over :class:`harness.addons.model_checker.model.Model`. ``README.md`` describes its
+coverage.
 """
 
 from __future__ import annotations
@@ -16,20 +16,23 @@ from harness.addons.model_checker.model import SAFETY, Bounds, Model, Next, Prop
 from harness.util.state_search import Explorer
 
 OVSDB = Rules()
-"""What ovsdb-server does."""
+"""The rules that ovsdb-server follows."""
 GATED = Rules(own_term_gate=True)
-"""OVSDB's rules, with an operator that changes nothing before the leader has committed an entry of its own term."""
+"""OVSDB's rules, with an operator who starts no change until the leader has committed an entry in its own term."""
 
 DEFAULT = Bounds()
 
 
 @dataclass(frozen=True, slots=True)
 class Certificate:
-    """The result of a search that found no violation of ``judged`` within ``bounds``: a proof if ``left`` is 0.
+    """The result of a search that found no violation of ``judged`` within ``bounds``. It is a proof if ``left`` is 0.
 
-    ``states`` were looked at (states that differ only in the names of servers count once), ``transitions`` followed;
-    ``depth`` is the number of actions to the farthest state; ``left`` states were not looked at because of a limit.
-    ``digest`` is the same in every process; ``cpu_seconds`` is not.
+    Attributes:
+        states: The number of states found. States that differ only in server names count once.
+        transitions: The number of transitions followed.
+        depth: The number of actions needed to reach the most distant state.
+        left: The number of states found but not explored because of the state limit.
+        digest: A hash of the states. Unlike ``cpu_seconds``, it is the same in every process.
     """
 
     rules: Rules
@@ -44,13 +47,13 @@ class Certificate:
 
     @property
     def complete(self) -> bool:
-        """Whether this proves anything."""
+        """Whether the search explored every state, which makes the result a proof."""
         return self.left == 0
 
 
 @dataclass(frozen=True, slots=True)
 class Violation:
-    """A shortest list of actions that breaks ``broken``: no other of ``judged`` breaks in fewer."""
+    """A shortest sequence of actions that violates ``broken``. No property in ``judged`` has a shorter one."""
 
     rules: Rules
     bounds: Bounds
@@ -64,8 +67,10 @@ class Violation:
 def explore(
     rules: Rules = OVSDB, bounds: Bounds = DEFAULT, judged: tuple[Property, ...] = SAFETY, *, limit: int | None = None
 ) -> Certificate | Violation:
-    """Look at every state within ``bounds``, or at ``limit`` of them; nearest first. Raises ValueError for bounds or
-    rules that make no sense."""
+    """Explore the states within ``bounds`` breadth-first, stopping early once ``limit`` states are known.
+
+    Return the shortest violation, or a certificate if none is found. Raise ValueError for invalid bounds or rules.
+    """
     started, model = time.process_time(), Model(rules, bounds, judged)
     found = Explorer(model.canonical(model.first()))
     transitions = depth = left = 0
@@ -88,7 +93,7 @@ def explore(
 
 
 def _steps(model: Model, way: list[State], broken: Property) -> list[Next]:
-    """The steps on ``way``, with the servers' names kept from one to the next, and the one that breaks it there."""
+    """Convert a path of canonical states to steps with consistent server names, then add the violating step."""
     state, steps = model.first(), []
     for target in way[1:]:
         steps.append(next(step for step in model.after(state) if model.canonical(step.state) == target))
@@ -97,9 +102,9 @@ def _steps(model: Model, way: list[State], broken: Property) -> list[Next]:
 
 
 def replay(violation: Violation) -> Property | None:
-    """Do the actions one by one, without the search: returns the property that the last one breaks, or None.
+    """Replay a violation's actions without searching, and return the property that the last one violates, or None.
 
-    Raises ValueError for an action that can't happen, or one that comes after a violation.
+    Raise ValueError if an action is impossible or follows a violation.
     """
     model = Model(violation.rules, violation.bounds, violation.judged)
     state, broken = model.first(), None

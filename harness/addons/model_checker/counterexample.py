@@ -1,4 +1,4 @@
-"""What a search has found, in an operator's words. Servers are s1, s2, ... as in ``cluster/status``."""
+"""Describe a counterexample as actions that an operator can read. Servers are named s1, s2 and so on."""
 
 from __future__ import annotations
 
@@ -11,9 +11,14 @@ from harness.addons.model_checker.model import FIRST_LOG, Kind, Model, Move, Nex
 
 @dataclass(frozen=True, slots=True)
 class Action:
-    """One thing that happens. ``members`` is the configuration that the server counts by (after a change: the new one),
-    ``servers`` who else takes part: voters, the one that is handed entries, the one added or removed, who has an
-    entry that is committed. ``length`` is how long the log in question is then, in entries after the snapshot."""
+    """One action in a counterexample.
+
+    Attributes:
+        members: The configuration that the server uses to count a majority. For a change, this is the new one.
+        servers: The participants: the voters, the receiver of entries, the servers added or removed, or the servers
+            that have the committed entry.
+        length: The resulting length of the relevant log, excluding the snapshot.
+    """
 
     kind: Kind
     server: int
@@ -23,7 +28,7 @@ class Action:
     length: int = 0
 
     def fits(self, move: Move) -> bool:
-        """Whether ``move`` of the model is this action."""
+        """Return whether the model's ``move`` corresponds to this action."""
         if (move.kind, move.server) != (self.kind, self.server):
             return False
         if self.kind is Kind.HAND:
@@ -64,7 +69,7 @@ def names(servers: Sequence[int]) -> str:
 
 
 def told(model: Model, steps: list[Next]) -> tuple[Action, ...]:
-    """The steps as actions. If two servers lead one term, they are given different voters."""
+    """Convert steps to actions. If a term has two leaders, assign them disjoint sets of voters."""
     state, election = model.first(), -1
     actions: list[Action] = []
     for position, step in enumerate(steps):
@@ -87,7 +92,7 @@ def _election(move: Move, voters: tuple[int, ...]) -> Action:
 
 
 def _majorities(move: Move) -> Iterator[tuple[int, ...]]:
-    """Every smallest majority that would vote for a candidate, itself included."""
+    """Yield every minimal majority that would vote for the candidate, including the candidate itself."""
     others = [server for server in bits(move.mask) if server != move.server]
     for chosen in combinations(others, majority(move.members) - 1):
         yield move.server, *chosen

@@ -1,7 +1,7 @@
-"""Raft logs as small integers: each different log is stored once, as its predecessor and one entry more.
+"""Represent Raft logs as small integers. Each distinct log is stored once, as its predecessor plus one entry.
 
-Entry 0 is the snapshot that a cluster begins with: term 0, the first configuration. Configurations are bit masks of
-servers. Numbers are given in order of first use, so the same search gives the same numbers in every process.
+Entry 0 is the cluster's initial snapshot, with term 0 and the first configuration. Configurations are bit masks of
+servers. Logs are numbered in order of first use, so a search produces the same numbers in every process.
 """
 
 from __future__ import annotations
@@ -9,36 +9,35 @@ from __future__ import annotations
 from itertools import permutations
 
 NOTHING, WRITE, CHANGE = range(3)
-"""What an entry holds: nothing (what a leader begins its term with), a client's write, a configuration."""
+"""The kinds of entries: a new leader's no-op, a client write, or a configuration."""
 
 
 class Logs:
-    """All logs seen so far; every list is indexed by a log's number."""
+    """All logs created so far. Each list is indexed by log number."""
 
     def __init__(self, servers: int) -> None:
         self.servers = servers
         self.path: list[tuple[int, ...]] = []
-        """The log's prefixes by length, the snapshot alone first and the log itself last."""
+        """The log's prefixes in order of length, from the snapshot alone to the whole log."""
         self.terms: list[tuple[int, ...]] = []
         self.configurations: list[tuple[int, ...]] = []
-        """The configuration in force after each entry."""
+        """The configuration in effect after each entry."""
         self.last_change: list[int] = []
-        """The index of the last configuration entry; 0 is the snapshot."""
+        """The index of the last configuration entry, or 0 for the snapshot."""
         self.changes: list[int] = []
         self.writes: list[int] = []
         self.seen_by: list[tuple[int, ...]] = []
-        """For each server, a number for the log as that server sees it: equal for logs that differ only in the names of
-        other servers."""
+        """A signature of the log for each server. Logs that differ only in other servers' names share a signature."""
         self._entry: list[tuple[int, int, int]] = []
         self._known: dict[tuple[int, int, int, int], int] = {}
         self._looks: dict[tuple[object, ...], int] = {}
 
     def root(self, members: int) -> int:
-        """The log of a new cluster of ``members``."""
+        """Return the initial log of a cluster with the configuration ``members``."""
         return self.append(-1, 0, CHANGE, members)
 
     def append(self, log: int, term: int, kind: int, members: int = 0) -> int:
-        """``log`` with one entry more; ``members`` is the configuration of a :data:`CHANGE`."""
+        """Return ``log`` extended by one entry. For a :data:`CHANGE`, ``members`` is the new configuration."""
         key = log, term, kind, members
         if key in self._known:
             return self._known[key]
@@ -62,7 +61,7 @@ class Logs:
         return number
 
     def common(self, a: int, b: int) -> int:
-        """How many entries ``a`` and ``b`` have in common from the beginning, the snapshot included."""
+        """Return the length of the common prefix of two logs, including the snapshot."""
         if a == b:
             return len(self.path[a])
         one, other = self.path[a], self.path[b]
@@ -72,18 +71,18 @@ class Logs:
         return length
 
     def entry(self, log: int) -> tuple[int, int, int]:
-        """(term, kind, members) of the last entry."""
+        """Return the term, kind and members of the log's last entry."""
         return self._entry[log]
 
 
 class Renaming:
-    """Servers under other names: ``order`` lists the servers by their new names."""
+    """A permutation of server names. ``order[i]`` is the server whose new name is ``i``."""
 
     def __init__(self, logs: Logs, order: tuple[int, ...]) -> None:
         self.order = order
         new = {server: position for position, server in enumerate(order)}
         self.server = (*(new[server] for server in range(len(order))), -1)
-        """The new name of each server; -1 (nobody) stays."""
+        """The new name of each server. The value -1, which means no server, maps to itself."""
         self.mask = [
             sum(1 << new[server] for server in range(len(order)) if mask >> server & 1)
             for mask in range(1 << len(order))
@@ -102,5 +101,5 @@ class Renaming:
 
 
 def all_renamings(logs: Logs) -> dict[tuple[int, ...], Renaming]:
-    """Every renaming by its order."""
+    """Return every permutation of the servers, keyed by its ``order``."""
     return {order: Renaming(logs, order) for order in permutations(range(logs.servers))}

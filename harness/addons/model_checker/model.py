@@ -1,16 +1,16 @@
-"""Raft's membership changes without messages: what servers hold, and everything that may happen next.
+"""The states and transitions of an abstract model of Raft membership changes.
 
-**Terms in order.** A server never does anything in a lower term than before, and what it does in one depends on nothing
-that anybody did in a higher one. So every run can be put in the order of its terms, each server doing the same and
-ending with the same log, and only such runs are looked at: one term at a time, with the leader of that term acting. Two
-leaders that work side by side for ever show as one acting after the other. This is what makes the search small.
+**Terms are sequential.** A server's term never decreases, and its actions in one term do not depend on any action in a
+later term. Every execution can therefore be reordered by term without changing any server's actions or final log. The
+model explores only such executions, with one leader acting at a time. Two concurrent leaders appear as one acting after
+the other. This keeps the search small.
 
-**No messages.** A leader hands entries to a server in one act, which is a request, its arrival and its answer; who is
-not handed any is cut off, slow or down. A server that crashed and comes back with its disk intact
-behaves as one that was cut off, so crashes add nothing but where a rule looks at which servers are alive.
+**There are no messages.** A leader replicates entries to a server in one atomic step that covers the request, its
+delivery and the reply. A server that receives nothing may be partitioned, slow or down. A crash and restart with an
+intact disk is equivalent to a partition, so crashes matter only for rules that depend on which servers are alive.
 
-**Commit index.** A server is taken to know that its entries are committed if they are: its leader might have told it.
-To know less only forbids changes, but where :attr:`Rules.in_force` says otherwise.
+**The commit index is known.** A server is assumed to know which of its entries are committed, because its leader could
+have notified it. Knowing less would only prevent changes, except as described for :attr:`Rules.in_force`.
 """
 
 from __future__ import annotations
@@ -24,16 +24,16 @@ from harness.addons.model_checker.logs import CHANGE, NOTHING, WRITE, Logs, all_
 
 
 class Property(StrEnum):
-    """What is judged; the values are the ids of harness/invariants/README.md."""
+    """The properties to check. The values are the IDs in harness/invariants/README.md."""
 
     ONE_LEADER = "S1"
-    """At most one leader a term."""
+    """Each term has at most one leader."""
     COMPLETENESS = "S5"
     """Every later leader's log has the committed entries."""
     STATE_MACHINE = "S6"
     """No two different entries are committed at one index."""
     QUORUM_KEPT = "P1"
-    """No change of the configuration takes away a live majority."""
+    """No configuration change causes a loss of quorum."""
 
 
 SAFETY = (Property.ONE_LEADER, Property.COMPLETENESS, Property.STATE_MACHINE)
@@ -41,36 +41,46 @@ SAFETY = (Property.ONE_LEADER, Property.COMPLETENESS, Property.STATE_MACHINE)
 
 @dataclass(frozen=True, slots=True)
 class Rules:
-    """How servers behave. The defaults are OVSDB's (ovsdb/raft.c)."""
+    """The rules that servers follow. The defaults match OVSDB (ovsdb/raft.c)."""
 
     own_term_gate: bool = False
-    """S11: a leader changes the configuration only once it has committed an entry of its own term. OVSDB does not."""
+    """S11: a leader must commit an entry in its own term before changing the configuration. OVSDB lacks this rule."""
     strict: bool = False
-    """A change is refused if the new configuration has no live majority, as etcd does. OVSDB does not."""
+    """A change is refused if the new configuration would have no quorum, as in etcd. OVSDB lacks this rule."""
     single_change: bool = True
-    """A leader whose log has a configuration that is not committed starts no other."""
+    """A leader starts no change while its log has an uncommitted configuration."""
     change_size: int = 1
-    """How many servers one change may add or remove together."""
+    """The maximum number of servers that one change can add or remove."""
     in_force: str = "append"
-    """When a configuration counts: from its "append", or from its "commit", which others learn late or never."""
+    """When a configuration takes effect: on "append", or on "commit", which other servers may learn late or never."""
     own_term_commit: bool = True
-    """A leader counts copies for entries of its own term only; those before them are committed along."""
+    """A leader counts replicas only for entries of its own term. Earlier entries are committed along with those."""
     log_check: bool = True
-    """A vote is given only to a candidate whose log is at least as up to date."""
+    """A server votes only for a candidate whose log is at least as up to date as its own."""
     longer_wins: bool = False
-    """Of two logs the longer one counts as the more up to date, whatever its last term is."""
+    """The longer of two logs is considered more up to date, regardless of its last term."""
     counts_joiners: bool = False
-    """A server that is catching up, and in no configuration yet, counts as a copy of an entry."""
+    """A server that is still catching up, and is not yet in any configuration, counts as a replica."""
     answers_early: bool = False
-    """A server answers before an entry is on its disk: with its power, what it was handed last may go, though it counts
-    as a copy. Otherwise a server that loses what it has not answered for is one that was never handed it."""
+    """A server acknowledges an entry before it is durable, so a power loss can discard a replica that was counted.
+
+    Without this rule, losing an unacknowledged entry is equivalent to never receiving it.
+    """
 
 
 @dataclass(frozen=True, slots=True)
 class Bounds:
-    """How far the search goes. ``members`` are in the first configuration, ``spares`` can be added; ``terms`` elections
-    are held; a log has at most ``changes`` configurations, ``writes`` writes and ``entries`` entries, one of each term
-    that has a leader included (the first snapshot not counted); ``crashes`` servers stop for good."""
+    """The limits of the search.
+
+    Attributes:
+        members: The number of servers in the initial configuration.
+        spares: The number of additional servers that can be added.
+        terms: The maximum number of elections.
+        changes: The maximum number of configuration changes in a log.
+        writes: The maximum number of client writes in a log.
+        entries: The maximum length of a log, including each leader's no-op but not the initial snapshot.
+        crashes: The maximum number of servers that fail permanently.
+    """
 
     members: int = 4
     spares: int = 0
@@ -90,8 +100,11 @@ class Bounds:
 
 
 State: TypeAlias = tuple[int, ...]
-"""The longest log committed, the leader of this term (-1: none), who could have voted for it and how many votes it
-needed, who was handed entries in this term, who has crashed; then each server's log."""
+"""A model state, indexed by the constants below.
+
+It holds the longest committed log, the current leader (-1 if none), its possible voters and the number of votes it
+needed. Next are the servers that received entries in this term, the crashed servers, and each server's log.
+"""
 
 COMMITTED, LEADER, VOTERS, NEED, HANDED, DOWN, FIRST_LOG = range(7)
 
@@ -108,9 +121,14 @@ class Kind(StrEnum):
 
 
 class Move(NamedTuple):
-    """What one server does. ``other`` is the receiver of entries; ``number`` is a term, or the length of a log, the
-    snapshot included; ``members`` is the configuration that the server counts by; ``mask`` is who would vote, or the
-    configuration before a change."""
+    """One action of one server.
+
+    Attributes:
+        other: The server that receives entries.
+        number: A term, or the length of a log including the snapshot.
+        members: The configuration that the server uses to count a majority.
+        mask: The possible voters in an election, or the previous configuration in a change.
+    """
 
     kind: Kind
     server: int
@@ -121,7 +139,7 @@ class Move(NamedTuple):
 
 
 class Next(NamedTuple):
-    """A move, the state after it, and the property that it breaks, if any."""
+    """A move, the resulting state, and the property that the move violates, if any."""
 
     move: Move
     state: State
@@ -133,8 +151,11 @@ def majority(mask: int) -> int:
 
 
 class Model:
-    """The states and moves under ``rules`` within ``bounds``. Without :attr:`Property.ONE_LEADER` among ``judged``,
-    second leaders of a term are left out, and what only they need is not remembered."""
+    """The states and moves allowed by ``rules`` within ``bounds``.
+
+    Unless ``judged`` includes :attr:`Property.ONE_LEADER`, the model omits second leaders in a term and the state
+    needed to detect them.
+    """
 
     def __init__(self, rules: Rules, bounds: Bounds, judged: tuple[Property, ...] = SAFETY) -> None:
         self.rules, self.bounds, self.judged = rules, bounds, judged
@@ -144,18 +165,18 @@ class Model:
         self._renamings = all_renamings(self.logs)
 
     def first(self) -> State:
-        """A cluster in order: every member has the same log; spares have it too, and nobody counts them."""
+        """Return the initial state, in which all servers have the same log. Spares are not in its configuration."""
         log = self.logs.root((1 << self.bounds.members) - 1)
         return (log, -1, 0, 0, 0, 0, *(log for _ in self.servers))
 
     def after(self, state: State) -> list[Next]:
-        """Everything that may happen next, always in the same order."""
+        """Return all transitions from ``state``, in a deterministic order."""
         found: list[Next] = []
         leader, down = state[LEADER], state[DOWN]
         if leader >= 0 and not down >> leader & 1:
             self._lead(state, leader, found)
         if leader >= 0 and self.rules.answers_early:
-            # A server that was handed entries in this term loses its power, and the last of these entries.
+            # A follower that received entries in this term loses power, which discards the last of them.
             logs, term = self.logs, self.logs.terms[state[FIRST_LOG + leader]][-1]
             for server in self.servers:
                 path = logs.path[state[FIRST_LOG + server]]
@@ -174,7 +195,7 @@ class Model:
     # -- elections --------------------------------------------------------------------------------------------------
 
     def _in_force(self, log: int, committed: int, *, candidate: bool = False) -> tuple[int, ...]:
-        """The configurations by which the owner of ``log`` may count a majority."""
+        """Return the configurations that a server with ``log`` may use to count a majority."""
         configurations = self.logs.configurations[log]
         if self.rules.in_force == "append":
             return (configurations[-1],)
@@ -182,7 +203,7 @@ class Model:
         return tuple(dict.fromkeys(known)) if candidate else (known[-1],)
 
     def _candidacies(self, state: State) -> list[tuple[int, int, int]]:
-        """(candidate, its configuration, the members that would vote for it) where these can be a majority."""
+        """Return (candidate, configuration, possible voters) for each candidacy that can win an election."""
         logs, down, found = self.logs, state[DOWN], []
         held = state[FIRST_LOG:]
         terms = [0 if self.rules.longer_wins else logs.terms[log][-1] for log in held]
@@ -200,7 +221,7 @@ class Model:
         return found
 
     def _elections(self, state: State, found: list[Next]) -> None:
-        """Begin the next term: elect a leader, which appends its first entry."""
+        """Add the transitions that start the next term by electing a leader, which appends its no-op."""
         logs, committed, leader = self.logs, state[COMMITTED], state[LEADER]
         term = logs.terms[state[FIRST_LOG + leader]][-1] + 1 if leader >= 0 else 1
         if term > self.bounds.terms:
@@ -218,7 +239,7 @@ class Model:
             found.append(Next(Move(Kind.ELECT, server, number=term, members=members, mask=voters), after, broken))
 
     def _second_leaders(self, state: State, leader: int, found: list[Next]) -> None:
-        """Elect another candidate in this term, by votes that the first leader did not need."""
+        """Add the transitions that elect a second leader in this term with votes that the first did not need."""
         term = self.logs.terms[state[FIRST_LOG + leader]][-1]
         for server, members, voters in self._candidacies(state):
             if server == leader or state[HANDED] >> server & 1:
@@ -230,7 +251,7 @@ class Model:
                 move = Move(Kind.RIVAL, server, number=term, members=members, mask=voters)
                 found.append(Next(move, state, Property.ONE_LEADER))
 
-    # -- what a leader does -------------------------------------------------------------------------------------------
+    # -- leader actions -----------------------------------------------------------------------------------------------
 
     def _lead(self, state: State, leader: int, found: list[Next]) -> None:
         logs, log = self.logs, state[FIRST_LOG + leader]
@@ -238,7 +259,7 @@ class Model:
         known = logs.common(log, state[COMMITTED])
         (members,) = self._in_force(log, state[COMMITTED])
         if not members >> leader & 1 and logs.last_change[log] < known:
-            return  # Its own removal is committed: it has left.
+            return  # The leader has left, because its own removal is committed.
         if len(path) <= self.bounds.entries:
             if logs.writes[log] < self.bounds.writes:
                 after = with_log(state, leader, logs.append(log, logs.terms[log][-1], WRITE))
@@ -255,7 +276,7 @@ class Model:
         return not self.rules.own_term_gate or (known > 0 and terms[known - 1] == terms[-1])
 
     def _changes(self, state: State, leader: int, found: list[Next]) -> None:
-        """Add or remove a server. One that is added has the leader's log already."""
+        """Add the transitions that change the configuration. A new member already has the leader's log."""
         logs, log, down = self.logs, state[FIRST_LOG + leader], state[DOWN]
         old = logs.configurations[log][-1]
         for size in range(1, self.rules.change_size + 1):
@@ -278,7 +299,7 @@ class Model:
                 found.append(Next(Move(Kind.CHANGE, leader, members=new, mask=old), after, broken))
 
     def _hand_over(self, state: State, leader: int, members: int, found: list[Next]) -> None:
-        """Hand over entries up to any of the leader's; the receiver drops its own where they differ."""
+        """Add the transitions that replicate a prefix of the leader's log, replacing any conflicting entries."""
         logs, log = self.logs, state[FIRST_LOG + leader]
         path, reach = logs.path[log], members | logs.configurations[log][-1] | self.joiners(log)
         for server in self.servers:
@@ -292,7 +313,7 @@ class Model:
                 found.append(Next(Move(Kind.HAND, leader, server, length), after))
 
     def _commit(self, state: State, leader: int, members: int, known: int, found: list[Next]) -> None:
-        """Commit the highest entry that enough servers have, as the leader counts."""
+        """Add the transition that commits the highest entry which the leader counts on a majority of servers."""
         logs, log = self.logs, state[FIRST_LOG + leader]
         path, terms, committed = logs.path[log], logs.terms[log], state[COMMITTED]
         counted = members | self.joiners(log)
@@ -308,8 +329,10 @@ class Model:
             found.append(Next(move, (path[length - 1], *state[LEADER:])))
 
     def joiners(self, log: int) -> int:
-        """Servers that may be catching up with the leader whose log this is: those that were in none of its
-        configurations."""
+        """Return the mask of servers that were never in the configurations of ``log`` and may be catching up.
+
+        The mask is empty unless :attr:`Rules.counts_joiners` is set.
+        """
         if not self.rules.counts_joiners:
             return 0
         joiners = (1 << self.bounds.servers) - 1
@@ -317,10 +340,10 @@ class Model:
             joiners &= ~members
         return joiners
 
-    # -- names ----------------------------------------------------------------------------------------------------
+    # -- symmetry reduction ---------------------------------------------------------------------------------------
 
     def canonical(self, state: State) -> State:
-        """The same state with servers renamed: equal for states that differ in names only."""
+        """Rename the servers so that states which differ only in server names become equal."""
         logs = self.logs
         held = state[FIRST_LOG:]
         rows = [logs.seen_by[log] for log in held]
@@ -340,7 +363,7 @@ class Model:
         groups = [list(group) for _, group in groupby(order, looks.__getitem__)]
         if len(groups) == len(order):
             return self._renamed(state, tuple(order))
-        # Servers with the same log, which all others see alike, can be exchanged.
+        # Servers are interchangeable if they have the same log and the same signature in every log.
         choices = [
             [tuple(group)]
             if all(held[s] == held[group[0]] and columns[s] == columns[group[0]] for s in group)

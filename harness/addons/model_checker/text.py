@@ -1,4 +1,4 @@
-"""Certificates and violations as text."""
+"""Format certificates and violations as text."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ STATEMENTS = {
 
 
 def rendered(found: Certificate | Violation) -> str:
-    """A few lines: rules, bounds, verdict; for a violation, its actions one a line."""
+    """Format the rules, bounds and verdict. For a violation, add one line per action."""
     head = f"{rules_in_words(found.rules)}; {bounds_in_words(found.bounds)}"
     spent = f"{found.states:,} distinct states, {found.cpu_seconds:.1f} s of CPU"
     if isinstance(found, Violation):
@@ -31,7 +31,7 @@ def rendered(found: Certificate | Violation) -> str:
 
 
 def rules_in_words(rules: Rules) -> str:
-    """What differs from ovsdb-server's rules."""
+    """Describe how ``rules`` differ from those of ovsdb-server."""
     plain = Rules()
     words = [
         f"{field.name.replace('_', ' ')}: {getattr(rules, field.name)}"
