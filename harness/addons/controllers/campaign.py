@@ -1,4 +1,4 @@
-"""``ovnswap gate --controller``: a verdict on a program that changes the members by itself."""
+"""Run ``ovnswap gate --controller``, which evaluates a controller that changes the membership automatically."""
 
 from __future__ import annotations
 
@@ -30,31 +30,37 @@ from harness.util.signals import Stop, stopping
 from harness.util.text_files import TextFiles
 
 RUNS = len(FAULTS)
-"""Runs with a fault for each event, unless ``--runs`` says otherwise: each fault comes once."""
+"""The default for ``--runs``, the number of fault runs per event. It allows one run for each kind of fault."""
 IDLE = 12
-"""Runs at a time for each processor, if the controller has a clock of its own: such runs mostly wait."""
+"""The number of concurrent runs per CPU for a controller that uses its own clock. Such runs are mostly idle."""
 AT_ONCE = 4
-"""Most runs at a time in the search for one cause."""
+"""The maximum number of concurrent runs in the search for one cause."""
 REPEATS = 8
-"""Most runs that one search repeats, because the controller makes its requests in another order each time."""
+"""The maximum number of repeated runs per search. Repeats help because the order of requests varies between runs."""
 LATE = 5.0
-"""Cluster seconds by which a request may be noted later than the harm that it does."""
+"""The cluster seconds by which a request's timestamp may lag behind the failure that it causes."""
 BESIDE = 3
-"""Requests that are shown before the cause of a bad end, and behind it."""
+"""The number of requests shown before and after the cause of a failure."""
 SHOWN, LONGEST = 8, 600
-"""Lines of what a controller printed that are shown where it crashes or hangs, and characters of each."""
+"""The maximum number of output lines, and of characters per line, shown for a controller that crashes or hangs."""
 WITHOUT_CAUSE = ("crashes", "restless", "hangs")
-"""Ends for which no request is looked for. The first two are no state of the cluster. In the last a request is missing:
-any controller that is ended keeps its finalizers, so a search could only find the request that has set them."""
+"""The kinds of failure that are not traced to a request.
+
+The first two do not describe the cluster's state. The last is caused by a missing request. Any terminated controller
+leaves its finalizers in place, so a search would only find the request that added them.
+"""
 
 Key = tuple[str, int]
-"""A request in any run: its words without the names of pods, and how many such requests came before it."""
+"""A request's identity across runs: its text without pod names, and the number of identical earlier requests."""
 
 
 @dataclass(frozen=True, slots=True)
 class Tried:
-    """All runs of one event. ``alone``: the run without a controller. ``untried``: the number of runs with a fault that
-    did not begin in time, or were killed. ``typed``: the argument that names just this event."""
+    """The results of all runs for one event.
+
+    ``alone`` is the run without a controller. ``untried`` counts the fault runs that did not start in time or were
+    killed. ``typed`` is the command-line argument that selects only this event.
+    """
 
     name: str
     event: Event
@@ -63,11 +69,11 @@ class Tried:
     hurt: tuple[Ran, ...] = ()
     untried: int = 0
     cause: Asked | None = None
-    """The request without which the first of the bad runs does not come to its harm."""
+    """The request that causes the failure in the first failed run."""
     typed: str = ""
 
     def own(self, ran: Ran) -> list[Reason]:
-        """The reasons that are the controller's fault: the event alone does not bring them, or much less of them."""
+        """Return the failures attributed to the controller, which are absent or much shorter without it."""
         return [
             one
             for one in ran.reasons
@@ -80,8 +86,11 @@ class Tried:
 
 
 def known(names: Sequence[str]) -> dict[str, Event]:
-    """The events ``names``, each by the argument that names it alone: ovnswap's own, those of ``FILE.toml``, or
-    ``FILE.toml:NAME``; all of ovnswap's own if none is named. Raises :class:`BadInput`."""
+    """Load the events in ``names``, keyed by the argument that selects each one.
+
+    A name is a built-in event, ``FILE.toml`` or ``FILE.toml:NAME``. The default is all built-in events. Raise
+    :class:`BadInput` for an unknown event or an invalid file.
+    """
     ours = infrastructure.read(infrastructure.OURS.read_text(encoding="utf-8"), infrastructure.OURS.name)
     found = dict[str, Event]()
     for typed in names or ours:
@@ -95,9 +104,15 @@ def known(names: Sequence[str]) -> dict[str, Event]:
 
 @dataclass(frozen=True, slots=True)
 class Trial:
-    """What to try. ``runs``: so many with a fault for each event, or just ``fault``, which is ``NAME@CHANGE`` or
-    ``none``. ``budget``: seconds after which no more begin. ``options``: the words that name the controller and its
-    cluster on a command line. ``logs``: the directory for what the controller printed in bad runs."""
+    """The settings of a campaign.
+
+    Attributes:
+        runs: The number of fault runs per event.
+        fault: A single fault to inject instead, as ``NAME@CHANGE``, or ``none``.
+        budget: The seconds after which no more fault runs or cause searches start.
+        options: The command-line arguments that specify the controller and its cluster.
+        logs: The directory for the controller's output from failed runs.
+    """
 
     spec: ClusterSpec
     runs: int | None
@@ -108,7 +123,7 @@ class Trial:
     logs: Path
 
     def hits(self, changes: Sequence[Asked]) -> list[Hit]:
-        """The faults for an event in which a controller makes these changes. Raises :class:`BadInput`."""
+        """Return the faults to inject, given the controller's changes. Raise :class:`BadInput` for a bad ``fault``."""
         if self.fault is None:
             return places(changes)[: RUNS if self.runs is None else self.runs]
         name, _, number = self.fault.partition("@")
@@ -119,7 +134,7 @@ class Trial:
         return [Hit(name, int(number), next((one.what for one in changes if one.number == int(number)), "unknown"))]
 
     def again(self, one: Tried, ran: Ran) -> str:
-        """The command for just this run."""
+        """Return the command that repeats only this run."""
         fault = f"{ran.hit.fault}@{ran.hit.number}" if ran.hit else "none"
         return " ".join(map(word, ["ovnswap", "gate", one.typed, *self.options, "--fault", fault]))
 
@@ -129,8 +144,10 @@ class Trial:
 
 
 def gated(controller: Controller, names: Sequence[str], trial: Trial, notify: Notify = discard) -> Program:
-    """Each event without a controller, with it, and with faults where that went well. Raises :class:`BadInput` where
-    there is no sandbox: then nothing is run."""
+    """Run each event without the controller, then with it, and then with faults if it passed. Return the verdict.
+
+    If no sandbox is available, raise :class:`BadInput` before running anything.
+    """
     sandbox.require()
     trial.hits(())
     began, events, spec = time.monotonic(), known(names), trial.spec
@@ -138,7 +155,7 @@ def gated(controller: Controller, names: Sequence[str], trial: Trial, notify: No
     if not spec.nodes:
         spec = replace(spec, spares=spec.members)
         spares = spec.node_names()[spec.members :]
-        spec = replace(spec, down=spares, deleted=spares)  # new machines, which nobody knows yet
+        spec = replace(spec, down=spares, deleted=spares)  # Spares are new machines without a Node object.
     with stopping() as stop:
         both = ((one, event, spec, None, None) for event in events.values() for one in (None, controller))
         first = [ran for _, ran in campaign(_run, both, jobs, stop)]
@@ -169,8 +186,11 @@ def gated(controller: Controller, names: Sequence[str], trial: Trial, notify: No
 def with_causes(
     controller: Controller, spec: ClusterSpec, found: Sequence[Tried], jobs: int, stop: Stop, until: float = inf
 ) -> list[Tried]:
-    """``found``, each with the cause of its first bad run. That run is made again with a controller that ends after a
-    part of its changes: the cause is the change with which the same harm comes, and before which it does not."""
+    """Return ``found`` with the cause of each event's first failed run, where it can be determined.
+
+    The run is repeated with the controller terminated after some of its changes. The cause is the change that
+    reproduces the failure, while stopping before that change does not.
+    """
     harms = {at: one.own(one.bad[0])[0] for at, one in enumerate(found) if one.bad}
     searches = {at: _Search(found[at].bad[0], harm) for at, harm in harms.items() if harm.end not in WITHOUT_CAUSE}
     while left := {at: search for at, search in searches.items() if search.cuts(1)}:
@@ -187,14 +207,17 @@ def with_causes(
 
 
 class _Search:
-    """A search for the cause of ``harm`` in ``ran``. A program's threads, and Go's maps, keep no order. So the cause is
-    not a place in a run, but the one request that all runs with the harm have made, and no run without it."""
+    """A search for the request that causes ``harm`` in ``ran``.
+
+    Threads and Go maps make the order of requests vary, so a position in the run cannot identify the cause. The cause
+    is the one request made by all runs with the failure and by no run without it.
+    """
 
     def __init__(self, ran: Ran, harm: Reason) -> None:
         self._harm = harm
         self._suspects = [one for one in suspects(ran.changes) if not harm.at or one.at <= ran.began + harm.at + LATE]
         self._good, self._bad = 0, len(self._suspects) + 1
-        """The most suspects after which the harm has not come, and the fewest after which it has."""
+        """The bisection bounds: the most suspects that did not cause the failure, and the fewest that did."""
         self._harmful, self._harmless = list[set[Key]](), list[set[Key]]()
         self._repeats = 0
 
@@ -204,8 +227,11 @@ class _Search:
         return next((self._suspects[at] for at, key in enumerate(_keys(self._suspects)) if left == {key}), None)
 
     def cuts(self, count: int) -> list[int]:
-        """After how many suspects the next runs end the controller: at first the last ones, which are likeliest; in
-        the end the same number again, while several requests can be the cause. Empty when the search is over."""
+        """Return the numbers of suspects after which the next runs stop the controller, or nothing when finished.
+
+        Try the last suspects first, because they are the most likely. Then bisect. Finally, repeat the same number
+        while several requests could still be the cause.
+        """
         if self._bad > len(self._suspects):
             return [*range(self._good + 1, self._bad)][-count:]
         if (span := self._bad - self._good) > 1:
@@ -213,7 +239,7 @@ class _Search:
         return [self._good] * min(count, REPEATS - self._repeats) if len(self._left()) > 1 else []
 
     def hear(self, cut: int, again: Ran) -> None:
-        """Take in a run."""
+        """Record the result of a run that was limited to ``cut`` suspects."""
         self._repeats += cut == self._good
         made = set(_keys(suspects(again.changes)))
         if made and any(map(self._harm.is_like, again.reasons)):
@@ -224,7 +250,7 @@ class _Search:
             self._good = max(self._good, cut) if cut < self._bad else self._good
 
     def _left(self) -> set[Key]:
-        """The requests that can be the cause. A run that made all that is needed, and was lucky, clears none."""
+        """Return the possible causes. A run that made all of them but passed by chance rules out none."""
         needed = set.intersection(*self._harmful) if self._harmful else set()
         return needed.difference(*(made for made in self._harmless if not needed <= made))
 
@@ -252,7 +278,7 @@ def _verdict(one: Tried) -> str:
 def _lines(
     controller: Controller, found: Sequence[Tried], code: ExitCode, seconds: float, trial: Trial
 ) -> Iterable[str]:
-    """The result for people."""
+    """Yield the lines of the human-readable report."""
     if not found:
         yield f"{VERDICTS[code]}: {clean(controller.command)}: no event was tried to its end"
         return
@@ -299,7 +325,7 @@ def _lines(
 
 
 def _around(cause: Asked, ran: Ran) -> Iterable[str]:
-    """The request that is the cause, those beside it, and what the event did last before it and meanwhile."""
+    """Format the causal request with its neighbors, the last event step before them, and any steps among them."""
     at = ran.changes.index(cause)
     shown = ran.changes[max(0, at - BESIDE) : at + BESIDE + 1]
     lines = [(one.at, ">" if one is cause else " ", short(one.what)) for one in shown]
@@ -310,7 +336,7 @@ def _around(cause: Asked, ran: Ran) -> Iterable[str]:
 
 
 def _data(controller: Controller, found: Sequence[Tried], code: ExitCode, trial: Trial) -> dict[str, object]:
-    """The same for programs."""
+    """Return the report as JSON data."""
 
     def told(tried: Tried, ran: Ran) -> dict[str, object]:
         reasons = [{"end": one.end, "reason": one.words, "lastRequest": one.last} for one in ran.reasons]

@@ -1,4 +1,4 @@
-"""A controller's manifests: the objects for a lab, and what its pod gets: a ServiceAccount, variables, and files."""
+"""Load a controller's manifests: the objects to apply, and its pod's ServiceAccount, variables and files."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ DEFINITION = "CustomResourceDefinition"
 
 @dataclass(frozen=True, slots=True)
 class ControllerPod:
-    """``account`` is "" where the manifests bind no role: the controller then has all rights."""
+    """The settings of the controller's pod. If no role is bound, ``account`` is empty and access is unrestricted."""
 
     namespace: str
     account: str = ""
@@ -30,7 +30,7 @@ class ControllerPod:
 
 
 def objects_at(path: Path) -> list[Object]:
-    """The objects in a file, or in the files below a folder. Raises :class:`BadInput` if there are none."""
+    """Load the objects from a file or a directory tree. Raise :class:`BadInput` if there are none."""
     if (path / "Chart.yaml").is_file():
         raise BadInput(f"{path} is a chart", todo=f"helm template --include-crds {path} >all.yaml, and name that")
     below = (one for one in sorted(path.rglob("*")) if one.suffix in (".yaml", ".yml", ".json") and one.is_file())
@@ -43,7 +43,7 @@ def objects_at(path: Path) -> list[Object]:
 
 
 def objects_in(text: str, source: Path) -> list[Object]:
-    """The objects in YAML or JSON; other documents, such as a chart's values, are left out."""
+    """Parse the Kubernetes objects in YAML or JSON, skipping other documents such as a chart's values."""
     try:
         documents = [one for one in yaml.load_all(text, Loader) if isinstance(one, dict)]
     except yaml.YAMLError as error:
@@ -53,9 +53,14 @@ def objects_in(text: str, source: Path) -> list[Object]:
 
 
 def for_a_lab(objects: Sequence[Object], kinds: set[str], namespace: str) -> tuple[list[list[Object]], list[str]]:
-    """What to apply first (namespaces, also those that a chart leaves to helm, and definitions) and what then; and the
-    objects that are left out, as the lab has neither their ``kinds`` nor their definitions. A lab runs workloads in
-    ``namespace`` alone, and nobody misses the others: the controller is started by its command."""
+    """Return the objects to apply in two batches, and the names of the unsupported objects.
+
+    The first batch has the CustomResourceDefinitions and namespaces, including namespaces that a chart expects Helm to
+    create. An object is unsupported if its kind is neither in ``kinds`` nor defined by the manifests.
+
+    A lab runs workloads only in ``namespace``. Other workloads are silently skipped, because the controller is started
+    by its command instead.
+    """
     known: Collection[str] = kinds | {one["spec"]["names"]["kind"] for one in objects if one["kind"] == DEFINITION}
     names = sorted({one["metadata"].get("namespace") or namespace for one in objects} - {namespace})
     first: list[Object] = [{"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name}} for name in names]
@@ -69,8 +74,11 @@ def for_a_lab(objects: Sequence[Object], kinds: set[str], namespace: str) -> tup
 
 
 def pod_of(objects: Sequence[Object], program: str, namespace: str) -> ControllerPod:
-    """The pod that runs ``program``, by the ``objects`` of its manifests: the container that is named like the program,
-    or else the first one that has a role. Without any it is in ``namespace``, or in that of the first bound account."""
+    """Derive the settings of the pod that runs ``program`` from its manifests.
+
+    Prefer the container whose name or command matches the program, then the first with a bound ServiceAccount. If there
+    are no workloads, use the first bound ServiceAccount, or else just ``namespace``.
+    """
     subjects = (subject for one in objects if one["kind"] in BINDINGS for subject in one.get("subjects") or ())
     bound = [(one.get("namespace", ""), one["name"]) for one in subjects if one["kind"] == "ServiceAccount"]
     pods = [
@@ -110,11 +118,11 @@ def pod_of(objects: Sequence[Object], program: str, namespace: str) -> Controlle
 
 
 Data = Mapping[tuple[str, str], Mapping[str, bytes]]
-"""The content of Secrets and ConfigMaps, by kind and name."""
+"""The contents of Secrets and ConfigMaps, by kind and name."""
 
 
 def _named(source: Object, suffix: str, data: Data) -> Iterator[tuple[Object, Mapping[str, bytes]]]:
-    """The reference in ``source`` to a Secret or ConfigMap, such as ``secretKeyRef``, and that object's content."""
+    """Yield each Secret or ConfigMap reference in ``source``, such as ``secretKeyRef``, with the object's data."""
     for name, kind in (("secret", "Secret"), ("configMap", "ConfigMap")):
         if reference := source.get(name + suffix):
             yield reference, data.get((kind, reference.get("secretName") or reference.get("name", "")), {})

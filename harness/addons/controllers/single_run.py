@@ -1,4 +1,4 @@
-"""A program that changes the members by itself, in a sandbox and a lab whose machines come, go and fail."""
+"""Run a membership controller in a sandbox, against a lab in which machines are added, removed and fail."""
 
 from __future__ import annotations
 
@@ -36,49 +36,54 @@ from harness.rehearsal.verdict import LONGEST_STALL
 from harness.report.page.svg import clock
 
 CALM = 60.0
-"""Cluster seconds that the controller runs before the event."""
+"""The cluster seconds for which the controller runs before the event."""
 INSTALLS = 600.0
-"""So much longer the event waits for a rollout of ovn-central: an operator may begin by writing its own template."""
+"""The maximum extra wait for an ovn-central rollout before the event. An operator may first apply its own template."""
 RESTS = 600.0
-"""Cluster seconds that it has after the event, before the cluster is judged."""
+"""The cluster seconds that the controller gets after the event, before the cluster is checked."""
 LAST = 120.0
-"""The end of :data:`RESTS`. A controller that has finished changes nothing in it."""
+"""The final seconds of :data:`RESTS`, during which a controller that has finished makes no changes."""
 FEW = 3
-"""Most changes in the last :data:`LAST` seconds that still count as at rest."""
+"""The maximum number of changes in the last :data:`LAST` seconds for a controller to count as idle."""
 BACK_OFF = 10.0
-"""Cluster seconds after which a controller that has ended runs again; each time twice as long, as a kubelet does it."""
+"""The cluster seconds before an exited controller is restarted. The delay doubles each time, as in a kubelet."""
 TIRED = 4
-"""After so many ends it is not started any more."""
+"""The number of exits that are tolerated before the run is aborted."""
 LATE, LATELY = 3.0, 30.0
-"""A controller that ends after the lab has fallen so many seconds behind, within so many, is not blamed for it: with
-client-go's defaults a leader that can't renew its Lease for 10 s exits (tools/leaderelection)."""
+"""An exit is not counted as a crash if the lab fell more than ``LATE`` seconds behind in the last ``LATELY`` seconds.
+
+With client-go's defaults, a leader exits if it cannot renew its Lease for 10 s (tools/leaderelection).
+"""
 CUT_OFF = 120.0
-"""Cluster seconds for which a member can't be reached."""
+"""The cluster seconds for which the ``cut-off`` fault partitions a member."""
 MAY_LAG = 600.0
-"""Seconds of ours that a run may take longer than its cluster seconds."""
+"""The seconds by which a run's real time may exceed its cluster time."""
 TICK = 0.5
-"""Seconds between two looks at a controller that has a clock of its own, and at its cluster: dozens run at once."""
+"""The seconds between polls of a controller with its own clock, and of its cluster. Dozens may run concurrently."""
 ACCOUNT = "/var/run/secrets/kubernetes.io/serviceaccount"
 SIGNS = ("/leases", "/events")
-"""Parts of the URLs by which a controller only says that it lives, and what it has done: no changes."""
+"""URL fragments of requests that only report liveness or events. They do not count as changes."""
 OWN_NOTES = ("/nodes/", "/namespaces/default/")
-"""Parts of the URLs of other changes that do nothing to ovn-central: faults come there last."""
+"""URL fragments of changes that do not affect ovn-central. Faults are injected at these changes last."""
 
 _OF_MEMBERS = re.compile(
     r"^exec |/(pods|nodes|poddisruptionbudgets)\b|/apps/.*/(ovn-central|ovs-ovn|kube-ovn-controller)\b"
 )
-"""Requests that may change a member, its files, its pod or the lists of addresses."""
+"""A pattern for requests that may change a member, its files, its pod, NODE_IPS or OVN_DB_IPS."""
 SAME_MOMENT = 60.0
-"""Cluster seconds within which the same harm in two runs counts as one."""
+"""The maximum difference in cluster seconds at which matching failures in two runs count as the same."""
 WITH_WEBHOOKS = ("MutatingWebhookConfiguration", "ValidatingWebhookConfiguration", "CustomResourceDefinition")
 KEPT = ("HOME", "KUBECONFIG", "PATH")
-"""Variables of the sandbox that manifests do not change."""
+"""The sandbox's environment variables that manifests cannot override."""
 LONGEST_LOG = 16 * 1024**2
-"""Bytes of a controller's output that are kept, from its end."""
+"""The number of bytes kept from the end of a controller's output."""
 
 STALE = 45.0
-"""Cluster seconds without an event: after so many client-go notices that a connection is dead (readIdleTimeoutSeconds
-and pingTimeoutSeconds in k8s.io/apimachinery, pkg/util/net/http.go)."""
+"""The cluster seconds for which the ``stale`` fault withholds watch events.
+
+client-go detects a dead connection after this long (readIdleTimeoutSeconds and pingTimeoutSeconds in
+k8s.io/apimachinery, pkg/util/net/http.go).
+"""
 
 FAULTS = {
     "killed": "the controller is killed after",
@@ -90,14 +95,14 @@ FAULTS = {
 }
 _TIMES = re.compile(r"\d+(?::\d\d)+|\d+ s\b")
 GOLDEN = (1 + math.sqrt(5)) / 2
-"""Its multiples, without what is before the point, are spread evenly."""
+"""The golden ratio. The fractional parts of its multiples are evenly distributed."""
 OF_SERVERS = ("crash", "cut-off")
-"""Faults that may cost a majority by themselves."""
+"""The faults that can cause quorum loss regardless of what the controller does."""
 
 
 @dataclass(frozen=True, slots=True)
 class Controller:
-    """``command`` is a line for a shell, which runs in ``directory``."""
+    """The controller under test. ``command`` is a shell command that runs in ``directory``."""
 
     command: str
     directory: Path
@@ -105,7 +110,7 @@ class Controller:
 
     @property
     def program(self) -> Path:
-        """Raises :class:`BadInput` if it is not here."""
+        """The absolute path of the executable. Raises :class:`BadInput` if it is not found."""
         words = [word for word in shlex.split(self.command) if "=" not in word]
         name = words[0] if words else ""
         found = shutil.which(self.directory / name if "/" in name else name)
@@ -115,15 +120,18 @@ class Controller:
 
     @property
     def is_python(self) -> bool:
-        """Whether its clock can be the cluster's."""
+        """Whether the controller is a Python program, which allows it to use the cluster's clock."""
         if self.program.name.startswith("python"):
             return True
         with self.program.open("rb") as file:
             return b"python" in file.readline(200) and file.seek(0) == 0 and file.read(2) == b"#!"
 
     def surroundings(self, lab: Stage, pod: ControllerPod) -> list[str]:
-        """bubblewrap's options for what it finds: its directory without hidden names, its virtual environment, and what
-        its ``pod`` has."""
+        """Write the controller's credentials and mounted files, and return the bubblewrap options for its sandbox.
+
+        The sandbox has the controller's directory without hidden entries, its virtual environment, and the files and
+        variables of ``pod``.
+        """
         program, found = self.program, list[str]()
         if self.directory in (Path.home(), Path("/")):
             raise BadInput(f"{self.directory} is no place for a controller", todo="type this in its own directory")
@@ -153,7 +161,7 @@ class Controller:
 
 
 class Hit(NamedTuple):
-    """A fault of :data:`FAULTS` at the controller's change ``number``."""
+    """A fault from :data:`FAULTS`, injected at the controller's change with this ``number``."""
 
     fault: str
     number: int
@@ -164,8 +172,16 @@ class Hit(NamedTuple):
 
 
 class Reason(NamedTuple):
-    """Why a run ended badly: in one word, in words, and what the controller had asked for last. ``seconds``: how long a
-    database took no writes, from ``at`` on, counted from the event's beginning. ``node``: the one that hangs."""
+    """One reason why a run failed.
+
+    Attributes:
+        end: The kind of failure, as one word.
+        words: The description of the failure.
+        last: The controller's last request before the failure.
+        seconds: The duration of a write outage.
+        at: The time of the outage, relative to the start of the event.
+        node: The Node whose deletion hangs.
+    """
 
     end: str
     words: str
@@ -175,16 +191,23 @@ class Reason(NamedTuple):
     node: str = ""
 
     def is_like(self, other: Reason) -> bool:
-        """Whether it is the same harm, at about the same moment."""
+        """Return whether ``other`` is the same failure at about the same time."""
         same = (self.end, _TIMES.sub("", self.words)) == (other.end, _TIMES.sub("", other.words))
         return same and abs(self.at - other.at) <= SAME_MOMENT
 
 
 @dataclass(frozen=True, slots=True)
 class Ran:
-    """``reasons``: the worst first. ``digest`` is the same for runs in which the same happened. ``seen`` has for each
-    change's number what the cluster was like then, and what the controller knew. ``account``: whose rights it had, and
-    ``refused`` what these did not allow. ``happened``: the steps of the event."""
+    """The result of one run.
+
+    Attributes:
+        reasons: The failures, most severe first.
+        digest: A hash that is equal for runs with the same history.
+        seen: The state of the cluster and of the controller's watches at each change, by change number.
+        account: The ServiceAccount that the controller used.
+        refused: The requests that RBAC denied.
+        happened: The steps of the event.
+    """
 
     hit: Hit | None
     reasons: tuple[Reason, ...]
@@ -198,21 +221,24 @@ class Ran:
     refused: tuple[str, ...] = ()
     happened: tuple[tuple[float, str], ...] = ()
     left_out: tuple[str, ...] = ()
-    """Objects of its manifests that a lab does not have."""
+    """The objects in the manifests whose kinds the lab does not support."""
     webhooks: tuple[str, ...] = ()
-    """Objects of its manifests, or that it made, which name a webhook: a lab calls none."""
+    """The objects that configure a webhook, whether from the manifests or the controller. A lab never calls them."""
     began: float = 0.0
-    """When the event began."""
+    """The time at which the event started."""
 
 
 def suspects(changes: Sequence[Asked]) -> list[Asked]:
-    """The changes that can be the cause of a bad end."""
+    """Return the changes that could cause a failure."""
     return [one for one in changes if _OF_MEMBERS.search(one.what)]
 
 
 def places(changes: Sequence[Asked]) -> list[Hit]:
-    """Each fault at each change, those to ovn-central first; the first few have as many faults as they can, at changes
-    from all over the run."""
+    """Return every combination of fault and change, in priority order.
+
+    Changes to ovn-central come first. The first few items cover as many kinds of fault as possible, at changes spread
+    across the run.
+    """
     ordered = sorted(changes, key=lambda one: (_is_note(one), one.number * GOLDEN % 1))
     kinds = [*FAULTS]
     found = [
@@ -220,22 +246,22 @@ def places(changes: Sequence[Asked]) -> list[Hit]:
         for turn in range(len(kinds))
         for at, one in enumerate(ordered)
     ]
-    seconds = [hit for hit in found if hit.fault == "second"]  # they are all the same
+    seconds = [hit for hit in found if hit.fault == "second"]  # These runs are all equivalent, so keep one.
     return [hit for hit in found if hit.fault != "second" or hit is seconds[0]]
 
 
 class _Instances:
-    """The processes of a controller. One that ends runs again, as in a pod."""
+    """The processes of a controller. A process that exits is restarted, as in a pod."""
 
     def __init__(self, lab: Stage, controller: Controller, stack: ExitStack) -> None:
         self.ends: list[int] = []
         self.is_over = False
-        """Whether no instance is to run any more."""
+        """Whether the controller has been stopped permanently."""
         self._lab = lab
         self._controller = controller
         self._stack = stack
         self._lags = deque[tuple[float, float]]()
-        """For the last looks: our time, and how far the cluster's was behind it."""
+        """The real time of each recent poll, and how far the cluster's clock lagged behind it."""
         self._path = f"/lab/programs:/lab/plugins:{shlex.quote(str(controller.program.parent))}"
         self._output = stack.enter_context((lab.folder / "output").open("ab"))
         self.left_out: Sequence[str] = ()
@@ -250,12 +276,12 @@ class _Instances:
         opened = sandbox.opened(self._lab.folder, words, self._options, self._output.fileno())
         box = self._stack.enter_context(opened)
         self._lab.begin(box)
-        if isinstance(self._lab.times, DrivenTimes):  # others than kubectl have the cluster's clock
+        if isinstance(self._lab.times, DrivenTimes):  # Programs other than kubectl use the cluster's clock.
             self._lab.times.connected = lambda: any(one.kubectls for one in self._lab.boxes)
         return box
 
     def look(self) -> None:
-        """Start again what has ended."""
+        """Restart the instances that have exited, and record their exit codes unless lab lag explains the exit."""
         now = time.monotonic()
         self._lags.append((now, now - self._lab.cluster.now()))
         while self._lags[0][0] < now - LATELY:
@@ -274,7 +300,7 @@ class _Instances:
                 self.start()
 
     def _install(self, path: Path) -> None:
-        """Apply the manifests at ``path``, and take the controller's pod from them. Raises :class:`BadInput`."""
+        """Apply the manifests and derive the controller's pod from them. Raise :class:`BadInput` on failure."""
         lab, namespace = self._lab, self._lab.cluster.spec.namespace
         if (path / "kustomization.yaml").is_file():
             objects = objects_in(self._kubectl(f"kustomize {shlex.quote(str(path))} 2>/tmp/e || ! cat /tmp/e"), path)
@@ -290,7 +316,7 @@ class _Instances:
             self._kubectl("apply --validate=false --server-side --force-conflicts -f /lab/manifests.json >/dev/null")
 
     def _kubectl(self, words: str) -> str:
-        """What kubectl prints in the sandbox. Raises :class:`BadInput` with that if it fails."""
+        """Run kubectl in the sandbox and return its output. If it fails, raise :class:`BadInput` with the output."""
         box = self.start(f"sh -c {shlex.quote(f'kubectl {words}')}")
         code, said = box.process.wait(), (self._lab.folder / "output").read_text(encoding="utf-8", errors="replace")
         self._lab.boxes.remove(box)
@@ -310,8 +336,11 @@ def run(
     stopped: Callable[[], bool] = lambda: False,
     until: int | None = None,
 ) -> Ran:
-    """Play ``event`` on a fresh lab, in which ``controller`` runs; None: nobody does anything about it. After its first
-    ``until`` :func:`suspects` it is ended for good. Raises :class:`BadInput` where there is no sandbox."""
+    """Run ``event`` in a new lab with ``controller``, or with no controller if it is None.
+
+    If ``until`` is set, stop the controller permanently after that many :func:`suspects`. Raise :class:`BadInput` if
+    the controller needs a sandbox and none is available.
+    """
     began = time.monotonic()
     if controller is not None:
         sandbox.require()
@@ -328,7 +357,7 @@ def run(
         if running is not None:
             for _ in range(2 if hit is not None and hit.fault == "second" else 1):
                 running.start()
-        may_lag = MAY_LAG if driven else math.inf  # else only a busy machine holds the cluster's time back
+        may_lag = MAY_LAG if driven else math.inf  # In real time, only machine load causes lag.
         while not (over := ends()) and time.monotonic() - began < lab.cluster.now() + may_lag and not stopped():
             if running is None or running.is_over:
                 lab.boxes.clear()
@@ -363,7 +392,7 @@ def run(
 
 
 def _webhooks(lab: Stage) -> tuple[str, ...]:
-    """The objects that name a webhook, which a lab never calls."""
+    """Return the objects that configure a webhook. A lab never calls webhooks."""
     return tuple(
         f"{kind} {one['metadata']['name']}"
         for kind in WITH_WEBHOOKS
@@ -373,8 +402,11 @@ def _webhooks(lab: Stage) -> tuple[str, ...]:
 
 
 def _reasons(lab: Stage, changes: Sequence[Asked], died: Sequence[int], *, calm: float, over: bool) -> Iterator[Reason]:
-    """Why the run ended badly, the worst first. ``died``: exit codes of a controller that ended by itself, but for one
-    end after a fault. ``calm``: until when no fault and no event explains an outage."""
+    """Yield the reasons why the run failed, most severe first.
+
+    ``died`` holds the controller's exit codes, excluding the first exit in a run with a fault. ``calm`` is the time
+    until which neither the fault nor the event can explain an outage.
+    """
     now, last = lab.cluster.now(), _last(changes, math.inf)
     nodes = [one["metadata"] for one in lab.cluster.kube.store.list("Node")]
     judged: Judged = lab.server.do(lab.books.end)
@@ -412,8 +444,11 @@ def _reasons(lab: Stage, changes: Sequence[Asked], died: Sequence[int], *, calm:
 
 
 def _begin(lab: Stage, event: Event, begun: list[float], changes: Sequence[Asked]) -> Callable[[], bool]:
-    """Let the event come, note in ``begun`` when, and say when its time is over. It waits for a rollout, and for a
-    pause in ``changes``: on a busy machine a program with its own clock takes minutes to start."""
+    """Schedule the event, and return a function that reports whether the run is over.
+
+    The event's start time is appended to ``begun``. The event waits for any rollout and for a pause in ``changes``,
+    because a controller with its own clock can take minutes to start on a busy machine.
+    """
     machines, kube, ends = lab.books.infrastructure, lab.cluster.kube, list[float]()
     latest = kube.now() + CALM + INSTALLS
 
@@ -435,11 +470,11 @@ def _begin(lab: Stage, event: Event, begun: list[float], changes: Sequence[Asked
 
     lab.times.passed.append(look)
     lab.server.do(lambda: kube.clock.call_later(CALM, come))
-    return lambda: bool(ends) and ends[0] - kube.now() < 1e-6  # less than the clocks of labs know
+    return lambda: bool(ends) and ends[0] - kube.now() < 1e-6  # This is below the resolution of the lab's clocks.
 
 
 def _last(changes: Sequence[Asked], until: float) -> str:
-    """The controller's last request before that; one about ovn-central, if there is any."""
+    """Describe the controller's last change up to ``until``, preferring changes that affect ovn-central."""
     asked = sorted((one for one in changes if one.at <= until), key=lambda one: (not _is_note(one), one.at))
     return f"{short(asked[-1].what)}, at {clock(asked[-1].at)}" if asked else "none"
 
@@ -449,16 +484,19 @@ def _is_note(asked: Asked) -> bool:
 
 
 class _Follower:
-    """Numbers the controller's requests, lets the fault come at its number, and collects the requests that changed
-    something: an object's version, or what a command in a pod can reach. To apply the same object again is how
-    controllers work, and changes nothing. After ``until`` :func:`suspects` the controller is ended."""
+    """An API server hook that numbers the controller's requests, injects the fault and collects the changes.
+
+    A request counts as a change if it updates an object's version or runs a command in a pod. Controllers routinely
+    reapply unchanged objects, which does not count. The controller is stopped after ``until`` :func:`suspects`.
+    """
 
     def __init__(self, lab: Stage, running: _Instances | None, hit: Hit | None, until: int | None) -> None:
         self.changes: list[Asked] = []
         self.seen: dict[int, str] = {}
         self._lab, self._running, self._hit, self._until = lab, running, hit, until
         self._open: dict[int, tuple[Asked, int]] = {}
-        """Requests that are being carried out, by the server's number: with ours, and the objects' version before."""
+        """The requests in progress by server request number, each renumbered and paired with the prior store version.
+        """
         self._silent = ""
         lab.server.before_change, lab.server.after_change = self._before, self._after
 
@@ -486,7 +524,7 @@ class _Follower:
         change, version = self._open.pop(asked.number)
         written = {one.item["metadata"]["name"] for one in self._lab.server.objects.since(version)}
         if change.what.startswith(("PATCH ", "PUT ")):
-            written &= {*change.what.split("/")}  # others may have written meanwhile
+            written &= {*change.what.split("/")}  # Ignore concurrent writes to other objects.
         if written or change.what.startswith("exec "):
             self.changes.append(change)
         self._running.is_over = len(suspects(self.changes)) == self._until
