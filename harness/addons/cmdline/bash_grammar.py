@@ -1,8 +1,11 @@
-"""Bash's own grammar, as tree-sitter has it (tree-sitter-bash 0.25).
+"""Parse Bash with tree-sitter-bash 0.25, and work around its differences from a real shell.
 
-It reads four things otherwise than a shell. Within double quotes it counts blanks to the expansion behind them; it
-takes a ``$`` before a blank for the beginning of one; of a line with two assignments it makes the beginning of the
-command below, unless it ends with a semicolon; and ``a | b | c || d`` is ``a | { b | c || d; }`` to it.
+The grammar differs in four ways:
+
+- Inside double quotes, it includes preceding whitespace in an expansion.
+- It treats a ``$`` followed by whitespace as the start of an expansion.
+- It joins a line with two assignments to the next command, unless the line ends with a semicolon.
+- It parses ``a | b | c || d`` as ``a | { b | c || d; }``.
 """
 
 from __future__ import annotations
@@ -17,24 +20,24 @@ if TYPE_CHECKING:
     from tree_sitter import Node, Parser, Tree
 
 _DOLLAR = "\ue003"
-"""Stands for a ``$`` that begins nothing."""
+"""A placeholder for a literal ``$`` that does not start an expansion."""
 _RESERVED = (b"then", b"elif", b"else", b"fi", b"do", b"done", b"esac", b"}")
 EXPANSIONS = frozenset({"simple_expansion", "expansion", "command_substitution", "arithmetic_expansion"})
 
 
 @lru_cache(maxsize=1)
 def _parser() -> Parser:
-    """Loaded when the first script is read."""
+    """Create the parser. The grammar is imported lazily, when the first script is parsed."""
     import tree_sitter_bash
     from tree_sitter import Language, Parser
 
     return Parser(Language(tree_sitter_bash.language()))
 
 
-@lru_cache(maxsize=256)  # a wait runs the same lines again and again
+@lru_cache(maxsize=256)  # Polling loops parse the same lines repeatedly.
 def parse(text: str) -> Tree:
-    """``text`` as a tree. :func:`shown` and :func:`source` give its parts as they were written."""
-    text = re.sub(r"(?m)^<<(?=-? ?['\"]?\w)", ": <<", text)  # a here-document as a long comment
+    """Parse ``text``. Use :func:`shown` and :func:`source` to get the source text of the tree's nodes."""
+    text = re.sub(r"(?m)^<<(?=-? ?['\"]?\w)", ": <<", text)  # A bare here-document serves as a block comment.
     script = re.sub(r"\$(?=\s)", _DOLLAR, re.sub(r"\b(fi|done|esac)[ \t](?=[ \t]*\})", r"\1;", text)).encode()
     tree = _parser().parse(script)
     missing = sorted(_missing(tree.root_node, script), reverse=True)
@@ -44,7 +47,7 @@ def parse(text: str) -> Tree:
 
 
 def _missing(root: Node, script: bytes) -> Iterator[tuple[int, bytes]]:
-    """Signs, and where they have to stand, so that the grammar ends an assignment and a pipe where a shell does."""
+    """Yield the offsets and punctuation to insert so that assignments and pipelines end where Bash ends them."""
     nodes, inner = [root], set[int]()
     while nodes:
         node = nodes.pop()
@@ -65,8 +68,11 @@ def _missing(root: Node, script: bytes) -> Iterator[tuple[int, bytes]]:
 
 
 def is_wrong(node: Node) -> bool:
-    """Whether bash finds a syntax error in a statement, which it reads as a whole before it runs any of it. The grammar
-    takes a ``fi`` without its ``if`` for a command."""
+    """Return whether Bash would report a syntax error in a statement.
+
+    Bash parses a whole statement before it runs any part. The grammar accepts stray reserved words, such as ``fi``
+    without ``if``, as commands, so they are checked separately.
+    """
     nodes = [node] if node.parent is not None and node.parent.type == "program" else []
     while nodes:
         if (one := nodes.pop()).type == "command_name" and one.text in _RESERVED:
@@ -76,17 +82,17 @@ def is_wrong(node: Node) -> bool:
 
 
 def shown(part: bytes | None) -> str:
-    """A part of what was parsed, as it was written."""
+    """Decode part of a parsed script and restore its literal dollar signs."""
     return (part or b"").decode(errors="replace").replace(_DOLLAR, "$")
 
 
 def source(node: Node) -> str:
-    """What stands there, without the blanks before an expansion."""
+    """Return a node's source text, without the whitespace that precedes an expansion."""
     text = shown(node.text)
     return text.lstrip() if node.type in EXPANSIONS else text
 
 
 def blanks(node: Node) -> str:
-    """The blanks before an expansion within quotes."""
+    """Return the whitespace that precedes an expansion inside quotes."""
     text = shown(node.text)
     return text[: len(text) - len(text.lstrip())] if node.type in EXPANSIONS else ""

@@ -1,4 +1,4 @@
-"""Where a command begins in a line of text: the programs that runbooks call, and what may stand before them."""
+"""Find where commands start in a line of text, based on the programs that runbooks use and their prefixes."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ _BEFORE = (
     r"(?:(?:[A-Za-z_]\w*=\S*|export [A-Za-z_]\w*=\S*;|sudo(?: -\S+)*|time|nice|nohup|env|exec|command|"
     r"watch(?: -n ?\d+)?) +)*"
 )
-"""What runs the program that stands behind it."""
+"""A pattern for the assignments and wrappers, such as ``sudo``, that can precede a program."""
 _END = r"(?=\s+\S|(?<=reboot)$|(?<=poweroff)$)"
 
 _BEGINS = re.compile(rf"{_BEFORE}(?:{_PATH}(?:{_CLUSTER}|{_SYSTEM})|{_SCRIPT}){_END}")
@@ -36,25 +36,25 @@ _SETS = re.compile(r"(?:export\s+)?[A-Za-z_]\w*\+?=(?:\S*|['\"(].*['\")]|\$\(.*\
 
 
 def begins(text: str) -> bool:
-    """Whether ``text`` begins with a program that a runbook calls."""
+    """Return whether ``text`` starts with a call to a program that runbooks use."""
     return _BEGINS.match(text) is not None
 
 
 def reaches_cluster(text: str) -> bool:
-    """Whether a command may be about a cluster, one of its nodes or a database's file."""
+    """Return whether a command may involve a cluster, one of its nodes or a database file."""
     return _REACHES.search(text) is not None
 
 
 def is_compound(text: str) -> bool:
-    """Whether ``text`` begins a loop, a condition or a function of the shell."""
+    """Return whether ``text`` starts a shell loop, conditional, function or subshell."""
     return _COMPOUND.match(text) is not None
 
 
 def sets(text: str) -> bool:
-    """Whether ``text`` does nothing but set a variable."""
+    """Return whether ``text`` is only a variable assignment."""
     return _SETS.fullmatch(text) is not None
 
 
 def every(text: str) -> list[int]:
-    """Where each command in ``text`` begins."""
+    """Return the start offset of each command in ``text``."""
     return [found.start() for found in _NAMED.finditer(text)]

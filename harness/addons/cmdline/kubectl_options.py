@@ -1,4 +1,4 @@
-"""kubectl's options: which have a value, and how they may be written (kubectl 1.32, ``kubectl options`` and ``-h``)."""
+"""Parse kubectl's options and their values, as documented by ``kubectl options`` and ``-h`` in kubectl 1.32."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ _OF_LOGS = {"f": "follow", "p": "previous"}
 
 
 class Option(NamedTuple):
-    """``name``: the long one. ``value`` is "" for one without; ``typed`` are its words."""
+    """A parsed option. ``name`` is its long name, ``value`` is empty if it has none, and ``typed`` is its arguments."""
 
     name: str
     value: str
@@ -36,7 +36,10 @@ class Option(NamedTuple):
 
 
 def parts(words: Sequence[str]) -> Iterator[str | Option]:
-    """What stands behind ``kubectl``, in order. Behind ``--`` and ``exec POD`` all are another command's words."""
+    """Yield the options and positional arguments that follow ``kubectl``, in order.
+
+    Everything after ``--`` or ``exec POD`` belongs to another command and is yielded unparsed.
+    """
     rest = iter(words)
     names: list[str] = []
     for word in rest:
@@ -58,6 +61,6 @@ def parts(words: Sequence[str]) -> Iterator[str | Option]:
 
 
 def _option(name: str, given: str, word: str, rest: Iterator[str]) -> Option:
-    """``given``: the value with its =, if it is in the same word."""
+    """Build an option, consuming the next argument if it needs a value. ``given`` is any inline ``=VALUE``."""
     following = next(rest, None) if name in _VALUED and not given else None
     return Option(name, given[1:], (word,)) if following is None else Option(name, following, (word, following))

@@ -1,4 +1,4 @@
-"""A command without what changes nothing of its meaning: who runs it, its path, and options of kubectl."""
+"""Normalize a command by removing wrappers, the program's path, and kubectl options that do not affect its meaning."""
 
 from __future__ import annotations
 
@@ -8,20 +8,20 @@ from itertools import takewhile
 from harness.addons.cmdline.kubectl_options import parts
 
 KUBECTL = "k3s", "rke2", "microk8s", "minikube"
-"""Programs that have a kubectl in them."""
+"""The programs that provide kubectl as a subcommand."""
 _RUNS = ("sudo", "time", "nice", "nohup", "exec", "env", "builtin", "timeout", "watch")
 _NAMES = "kubectl|helm|ov[sn]-appctl|ovsdb-(?:tool|client)|rm|mv|cp|docker|crictl"
 _PROGRAM = re.compile(rf"(?:\./|/|~/)(?:[\w.-]+/)*({_NAMES})(?:\.exe)?")
-"""One of those that are understood, with its path."""
+"""A pattern for a recognized program that is called by its path."""
 _CHANGE_NOTHING = frozenset(
     ("as", "cluster", "context", "current-replicas", "kubeconfig", "overwrite", "request-timeout", "server", "user")
 )
-"""Options that say who asks, or which cluster."""
+"""The options that do not affect what a command changes, such as those that select the user or cluster."""
 _OF_EXEC = frozenset(("container", "stdin", "tty"))
 
 
 def bare(words: list[str]) -> list[str]:
-    """Without ``sudo``, ``timeout 60`` and others that run the command behind them, and without its path."""
+    """Strip wrappers such as ``sudo`` and ``timeout 60`` and the program's path, and resolve kubectl aliases."""
     while words and (words[0] in _RUNS or (words[0] == "command" and words[1:2] and words[1][:1] != "-")):
         first, *words = words
         while words and (words[0].startswith("-") or (first == "env" and "=" in words[0])):
@@ -38,12 +38,15 @@ def bare(words: list[str]) -> list[str]:
 
 
 def plain(words: list[str]) -> list[str]:
-    """See :func:`with_namespace`."""
+    """Normalize a command as :func:`with_namespace` does, and discard the namespace."""
     return with_namespace(words)[0]
 
 
 def with_namespace(words: list[str]) -> tuple[list[str], str | None]:
-    """The words without ``-n``, and its value; ``--replicas`` comes last, and options that change nothing go."""
+    """Return a normalized kubectl command and its namespace. Other commands are returned unchanged.
+
+    The namespace option and irrelevant options are removed, and ``--replicas`` is moved to the end.
+    """
     if words[:1] != ["kubectl"]:
         return list(words), None
     unimportant = _CHANGE_NOTHING | _OF_EXEC if "exec" in words else _CHANGE_NOTHING
@@ -65,13 +68,13 @@ _CHANGED = re.compile(rf"kubectl(?: -\S+(?: \S+)?)* (?:set env|rollout \w+|label
 
 
 def each_target(words: list[str]) -> list[list[str]]:
-    """``kubectl label node A B KEY=VALUE`` as one command for A and one for B; any other command as it is."""
+    """Split a command with several targets, such as ``kubectl label node A B KEY=VALUE``, into one per target."""
     if not _CHANGED.match(" ".join(words)):
         return [words]
     targets = [at for at, word in enumerate(words) if re.fullmatch(rf"{_KIND}/[^/\s]+", word)]
     kind = next((at for at, word in enumerate(words) if re.fullmatch(_KIND, word)), None)
     if not targets and kind is not None:
-        # Names follow the kind, up to an option or a label.
+        # The names follow the kind and end at the first option or label.
         targets = [*takewhile(lambda at: not re.search(r"\A-|=|-\Z", words[at]), range(kind + 1, len(words)))]
     if len(targets) < 2:
         return [words]

@@ -1,11 +1,11 @@
-"""Prompts: where a line of a terminal's text, a page or a chat has something typed, and on which host."""
+"""Recognize shell prompts in terminal logs, runbooks and chats, and extract the command and host."""
 
 from __future__ import annotations
 
 import re
 
 _MARKS = "#$%>\u276f\u279c\u00bb\u03bb\u2717"
-"""Last characters of prompts: sh, root, zsh, PowerShell, and the arrows of popular themes."""
+"""The characters that end a prompt in sh, root shells, zsh, PowerShell and popular themes."""
 _BEFORE = (
     r"(?:[A-Z_]+=\S*\s+|(?:sudo|time|nohup|command)\s+(?:-\S+\s+)*|timeout\s+\S+\s+"
     r"|watch\s+(?:-n\s*[0-9.]+\s+|-\S+\s+)*)*"
@@ -26,21 +26,21 @@ _OTHER = re.compile(
 _HOST = re.compile(
     r"[\w.-]+@([A-Za-z0-9][A-Za-z0-9.-]*)|^\s*(?!(?:ba)?sh-)([a-z][\w.-]*\d[\w.-]*)(?::[~/]\S*)?\s?[#$%]+\s*$"
 )
-"""``root@cp1:~#``, ``cp1:~ #`` and ``cp1#``"""
+"""A pattern for the host in prompts such as ``root@cp1:~#``, ``cp1:~ #`` and ``cp1#``."""
 _USUAL = re.compile(
     r"(?P<prompt>\[?[\w.-]+@[\w.-]+[ :][^#$%>]{0,80}[#$%]|➜\s+\S+|[#$%❯]|\S{1,80}[@:]\S{0,80}[#$]|PS [^>]{1,80}>|"
     r"(?:(?:ba)?sh-[\d.]+|[a-z][\w.-]*) ?[#$%]|\w{1,12}>)\s+(?=\S)"
 )
-"""Prompts behind which anything may be typed."""
+"""A pattern for common prompts, which may be followed by any command."""
 _WATCHED = re.compile(r"Every [0-9.,]+s: (?P<command>.+?)(?:\s{2,}(?P<host>[\w.-]+): .*|\s*\.\.\..*)?")
 LONGEST_COMMAND = 4000
-"""Most characters of a command that are looked at."""
+"""The maximum number of characters of a command that are inspected."""
 
 
 def typed(line: str) -> tuple[str, str] | None:
-    """(command, host) if ``line`` is a prompt, even with nothing typed; None for output."""
+    """Return (command, host) if ``line`` is a command line or an empty prompt, or None if it is output."""
     if "<none>" in line and "kubectl" not in line:
-        return None  # the row of a table, of which there may be thousands
+        return None  # Skip table rows quickly, because there may be thousands.
     line = line[:LONGEST_COMMAND]
     found = _TYPED.fullmatch(line) or _OTHER.fullmatch(line)
     if found is not None:
@@ -52,7 +52,7 @@ def typed(line: str) -> tuple[str, str] | None:
 
 
 def prompted(line: str) -> tuple[str, str] | None:
-    """(what is typed, host) of a page's line that has a prompt and something behind it."""
+    """Return (command, host) if a runbook line has a prompt followed by a command, otherwise None."""
     line = line.strip()
     found = typed(line)
     if found is not None and found[0] not in ("", line):

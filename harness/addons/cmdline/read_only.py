@@ -1,4 +1,4 @@
-"""Commands that are no steps: they print something, or show what no procedure depends on."""
+"""Recognize commands that are not procedure steps, such as those that only print or inspect unrelated state."""
 
 from __future__ import annotations
 
@@ -26,17 +26,18 @@ _CHANGES = re.compile(
     r"ip (?:.* )?(?:set|add|del|delete|flush|replace|change)\b|sed .*-i|"
     r"(?:chmod|gzip|tee|vim?|nano) .*(?:/ovn\b|/etc/kubernetes)"
 )
-"""Uses of these programs that do change something."""
+"""A pattern for invocations of these programs that do have side effects."""
 _KUBECTL = (
     r"(?:get(?! (?:pods?|po)\b)|describe|logs|top|version|cluster-info|api-resources|api-versions|explain|events)\b.*",
     r"(?:diff|plugin|auth can-i|rollout history|config \S+)\b.*",
     r"cp \S+:\S+ \S+",
     r"(?:.* )?--dry-run(?:=(?:client|server))?\b.*",
     r"wait (?!.*Ready=false).*--for[= ](?:delete|(?:condition=)?(?:Ready|Available|Initialized))\b.*",
-    r"rollout status (?!.*(?:ovn-central|ovs-ovn|kube-ovn-controller|<)).*",  # it only waits
+    r"rollout status (?!.*(?:ovn-central|ovs-ovn|kube-ovn-controller|<)).*",  # This only waits.
     r"(?:scale|rollout restart) \S+[ /]kube-ovn-(?:monitor|pinger)\b.*",
     r"taint (?:nodes?|no)\b.*",  # ovn-central's pods tolerate every taint
-    r"delete (?:pods?|po)[/ ](?![<*-]|(?!(?:ovs|kube)-ovn-)\S*ovn)\S+.*",  # one pod of something else, or one agent
+    # A single unrelated pod, or a single ovs-ovn or kube-ovn pod.
+    r"delete (?:pods?|po)[/ ](?![<*-]|(?!(?:ovs|kube)-ovn-)\S*ovn)\S+.*",
     r"ko (?:[ns]bctl (?:show|list|get|find|l\w*-list)|vsctl \S+ (?:show|list|get|find)|(?:nb|sb) dbstatus)\b.*",
     r"ko (?:ofctl|dpctl|tcpdump|trace|diagnose|log|appctl \S+ vlog/list)\b.*",
     r"exec \S+ -- (?:ls|cat|ps|df|du|stat|date|hostname|env|ip|ss|netstat|tail|head|grep|ping|find|echo|pwd)\b.*",
@@ -63,7 +64,7 @@ _LOOKS = re.compile(
 
 
 def silent(words: list[str]) -> bool:
-    """Whether a command is no step: it says something, or shows what the procedure does not depend on."""
+    """Return whether a command is irrelevant to the procedure, for example because it only prints information."""
     text = " ".join(plain(words))
     if _CHANGES.match(text):
         return False
@@ -71,5 +72,5 @@ def silent(words: list[str]) -> bool:
 
 
 def is_filter(words: list[str]) -> bool:
-    """Whether a command behind a pipe only picks from what it is given."""
+    """Return whether a command in a pipeline only filters its input."""
     return words[:1] != [] and words[0] in _FILTERS and _CHANGES.match(" ".join(words)) is None
