@@ -1,6 +1,6 @@
-"""Procedures with mistakes, for rehearsals: they show what the search finds and what a gate would stop.
+"""Deliberately unsafe procedures, used in rehearsals to show which violations the search and the gate detect.
 
-The documented commands, typed by somebody who also kicks silent members without asking why.
+They model an operator who runs the documented commands and also kicks unresponsive members without investigating.
 """
 
 from __future__ import annotations
@@ -14,9 +14,9 @@ from harness.procedures.steps.manual import KickSilent
 
 
 def kick(view: ClusterView, name: str) -> Plan:
-    """Only the membership changes of the documented removal, for a cluster that is then left as it is.
+    """Return a plan with only the kicks of the documented removal, plus kicks of any unresponsive members.
 
-    Raises :class:`BadInput` if the node is unknown or no member.
+    The plan does not update Kubernetes. Raise :class:`BadInput` if the node is unknown or is not a member.
     """
     node = lookup.node(view, name)
     if not lookup.is_member(view, node):

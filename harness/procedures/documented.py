@@ -1,8 +1,8 @@
-"""The procedures of the documentation's page, step for step, for any node.
+"""Build plans that follow the Kube-OVN documentation step by step, for any node.
 
-Sources: Kube-OVN documentation, "Replace ovn-central Node" and "OVN DB backup and recovery". Nothing is added: where a
-page does not check or wait, neither does this. There is no page for a replacement, so :func:`replace` is the removal
-followed by the addition.
+The sources are "Replace ovn-central Node" and "OVN DB backup and recovery". The plans add no checks or waits to those
+that the documentation has. The documentation does not describe a replacement, so :func:`replace` is a removal followed
+by an addition.
 """
 
 from __future__ import annotations
@@ -17,8 +17,10 @@ from harness.procedures.steps import Step
 
 
 def remove(view: ClusterView, name: str) -> Plan:
-    """ "ovn-central Nodes Offline". Raises :class:`BadInput` if the node is unknown, :class:`NothingToDo` if
-    it is neither in NODE_IPS nor a member."""
+    """Return the plan for the documentation section "ovn-central Nodes Offline".
+
+    Raise :class:`BadInput` if the node is unknown, and :class:`NothingToDo` if it is neither in NODE_IPS nor a member.
+    """
     node = lookup.node(view, name)
     before = lookup.node_ips(view)
     if node.address not in before and not lookup.is_member(view, node):
@@ -40,8 +42,10 @@ def remove(view: ClusterView, name: str) -> Plan:
 
 
 def add(view: ClusterView, name: str) -> Plan:
-    """ "ovn-central Online". Raises :class:`BadInput` if the node is unknown, :class:`NothingToDo` if it is
-    in NODE_IPS already."""
+    """Return the plan for the documentation section "ovn-central Online".
+
+    Raise :class:`BadInput` if the node is unknown, and :class:`NothingToDo` if it is already in NODE_IPS.
+    """
     node = _newcomer(view, name)
     replicas, before = lookup.central(view).replicas, lookup.node_ips(view)
     order = "as the page has it: scale, then NODE_IPS"
@@ -49,8 +53,10 @@ def add(view: ClusterView, name: str) -> Plan:
 
 
 def replace(view: ClusterView, old: str, new: str) -> Plan:
-    """The page's removal of ``old``, then its addition of ``new``. Raises :class:`BadInput` as both do, and for one
-    node."""
+    """Return the documented removal of ``old``, followed by the documented addition of ``new``.
+
+    Raise the same errors as :func:`remove` and :func:`add`, and :class:`BadInput` if both names are the same.
+    """
     if old == new:
         raise BadInput(f"{old} can't replace itself", todo="name another node with --with")
     first, node = remove(view, old), _newcomer(view, new)
@@ -61,8 +67,11 @@ def replace(view: ClusterView, old: str, new: str) -> Plan:
 
 
 def repair(view: ClusterView, name: str) -> Plan:
-    """ "OVN DB backup and recovery", partial nodes failure: for each database that is not as it should be on ``name``,
-    kick the server, move its file away, delete the pod. Raises :class:`NothingToDo` if both are."""
+    """Return the plan for a partial node failure, from "OVN DB backup and recovery".
+
+    For each unhealthy database on ``name``, kick the server and move its file away. Then delete the pod. Raise
+    :class:`NothingToDo` if both databases are healthy on that node.
+    """
     node = lookup.node(view, name)
     found = ills(view, node).all
     if not found:
@@ -70,7 +79,7 @@ def repair(view: ClusterView, name: str) -> Plan:
     typed: list[Step] = []
     for database in found:
         typed.append(steps.ShowStatus(database))
-        if node.address in health.member_hosts(view, database):  # else there is nobody to kick
+        if node.address in health.member_hosts(view, database):  # Only a member can be kicked.
             typed.append(steps.Kick(database, node.address))
         typed.append(steps.RemoveFile(node.name, view.directory, database.file))
     typed.append(steps.DeletePod(node.name, node.address))
@@ -79,9 +88,12 @@ def repair(view: ClusterView, name: str) -> Plan:
 
 
 def recover(view: ClusterView) -> Plan:
-    """ "OVN DB backup and recovery", total failure: the first node of NODE_IPS starts from its converted files, the
-    others from none. Raises :class:`NothingToDo` if both databases have a leader, :class:`BadInput` if that node does
-    not run: the page would copy another one's files."""
+    """Return the plan for a total failure, from "OVN DB backup and recovery".
+
+    The first node in NODE_IPS starts from its converted files, and the other nodes start without files. Raise
+    :class:`NothingToDo` if both databases have a leader. Raise :class:`BadInput` if the first node is not Ready,
+    because the documented procedure would then copy files from another node.
+    """
     if all(view.leader(database) is not None for database in DATABASES):
         raise NothingToDo("nb and sb have a leader each: no majority is lost", todo="ovnswap status")
     first = next((node for node in map(view.node_at, lookup.node_ips(view)) if node is not None), None)
@@ -105,7 +117,7 @@ def _newcomer(view: ClusterView, name: str) -> Node:
 
 
 def _online(view: ClusterView, node: Node, before: tuple[str, ...], replicas: int) -> tuple[Step, ...]:
-    """The page's second procedure, where NODE_IPS is ``before``, scaling up to ``replicas``."""
+    """Return the steps of "ovn-central Online", which append ``node`` to ``before`` and scale up to ``replicas``."""
     typed: list[Step] = [steps.CheckDirectory(node.name, view.directory)]
     typed += [steps.CheckStatus(database) for database in DATABASES]
     typed += [steps.Label(node.name, *view.label), steps.Scale(CENTRAL, replicas)]
@@ -113,7 +125,7 @@ def _online(view: ClusterView, node: Node, before: tuple[str, ...], replicas: in
 
 
 def _addresses(addresses: tuple[str, ...]) -> list[Step]:
-    """The page's second half, the same for both directions."""
+    """Return the steps that update NODE_IPS and OVN_DB_IPS. The documented removal and addition share them."""
     return [
         steps.SetEnv("Deployment", CENTRAL, "NODE_IPS", addresses, restarts_members=True),
         steps.RolloutStatus("Deployment", CENTRAL, restarts_members=True),

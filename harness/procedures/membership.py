@@ -31,17 +31,26 @@ from harness.procedures.steps import Step
 from harness.procedures.steps.clients import moved
 
 LOT = 50
-"""Agents restart on one of this many nodes at once: in small clusters one by one, in any cluster within half an
-hour."""
+"""Divisor for the default batch size of DaemonSet pod restarts.
+
+One node in this many restarts its pod at a time. Small clusters therefore restart one pod at a time, and a cluster of
+any size finishes within about half an hour.
+"""
 
 
 @dataclass(frozen=True, slots=True)
 class Options:
-    """What the operator accepts or knows: ``accept_stall`` allows restarting members of a two-member cluster;
-    ``files`` are the names in the newcomer's directory, None if nobody looked; ``at_once`` is on how many nodes agents
-    may restart together, 0 for one in :data:`LOT`; ``looked`` are files of nodes outside of the cluster, by node;
-    ``mend``: what others have left half done is put right, too, as nobody else changes the cluster now; ``advised``:
-    refusals name their way out, for whoever calls this as a library."""
+    """The operator's choices and additional inputs for a guarded plan.
+
+    Attributes:
+        accept_stall: Whether members of a two-member cluster may be restarted, which loses quorum temporarily.
+        files: File names in the new node's database directory, or None if it was not inspected.
+        at_once: Number of nodes whose DaemonSet pods restart concurrently. 0 means one node in :data:`LOT`.
+        looked: Database files on the inspected nodes outside the Raft cluster, by node.
+        forgotten: Whether the old node is also removed from Kubernetes afterwards.
+        mend: Whether to also reconcile an earlier, incomplete change. Nothing else may be changing the cluster.
+        advised: Whether to add a remedy to each refusal. This is intended for library users.
+    """
 
     accept_stall: bool = False
     files: tuple[str, ...] | None = None
@@ -83,25 +92,32 @@ def plan_replacement(view: ClusterView, old: str, new: str, options: Options) ->
 
 
 def _judged(view: ClusterView, old: Node | None, new: Node | None, options: Options) -> Plan:
-    """The plan with all that is to be said of it."""
+    """Build the plan, and add its notes and preflight checks."""
     mended = _left_behind(view, old, options.looked) if options.mend else frozenset()
     plan = _lasting(view, _changed(view, old, new, options, mended))
     plan = judged(view, plan, options.looked, forgotten=options.forgotten, mended=mended)
-    if {check.id for check in plan.refusals} > {NO_ORDER}:  # the others say why
+    if {check.id for check in plan.refusals} > {NO_ORDER}:  # The other refusals explain why no order exists.
         plan = changed(plan, checks=tuple(check for check in plan.checks if check.id != NO_ORDER))
     return plan
 
 
 def _left_behind(view: ClusterView, old: Node | None, looked: Files | None) -> frozenset[str]:
-    """Hosts that others have left half in or half out, and where it is clear what is right: members without a label, a
-    place in NODE_IPS or a pod, and nodes without a server that have one of both, or are down. Also hosts with the id
-    of an old server."""
+    """Return the hosts that an incomplete change left inconsistent, if the correct state is unambiguous.
+
+    The result includes:
+
+    * Members on a Ready node that lack the label, an entry in NODE_IPS or a pod.
+    * Non-members that have either the label or an entry in NODE_IPS, but not both.
+    * Non-members that are in NODE_IPS and are down.
+    * Hosts that have a stale server ID.
+    """
     if not (view.knows(Fact.LABELLED) and view.knows(Fact.NODE_IPS)):
         return frozenset()
     nb, sb = (frozenset(health.member_hosts(view, database)) for database in DATABASES)
     listed, labelled = frozenset(lookup.node_ips(view)), frozenset(node.address for node in view.labelled())
     running = {pod.address for pod in view.pods_of(CENTRAL) if pod.active}
-    for first in lookup.node_ips(view)[:1]:  # with an empty disk and no leader in sight it would found a cluster
+    # Do not start a pod on the first host if its disk is empty. It would bootstrap a new cluster if it found no leader.
+    for first in lookup.node_ips(view)[:1]:
         files = (looked or {}).get(view.name_at(first))
         running |= {first} if files is not None and not files.databases else set()
     found = {host for host in nb & sb - (listed & labelled & running) if (node := view.node_at(host)) and node.ready}
@@ -111,8 +127,10 @@ def _left_behind(view: ClusterView, old: Node | None, looked: Files | None) -> f
 
 
 def _lasting(view: ClusterView, plan: Plan) -> Plan:
-    """``plan`` with notes on what is outside of this cluster and has to change too: the values from which Helm, Argo CD
-    or Flux write the objects, and clients in other clusters."""
+    """Return ``plan`` with notes about the changes that are needed outside this cluster.
+
+    These concern the values from which Helm, Argo CD or Flux generate the objects, and clients in other clusters.
+    """
     lists = [step.value for step in plan.steps if isinstance(step, steps.SetEnv) and step.workload == CENTRAL]
     if not lists:
         return plan
@@ -127,11 +145,11 @@ def _lasting(view: ClusterView, plan: Plan) -> Plan:
 
 
 def _refuse_member(view: ClusterView, old: Node, new: Node) -> None:
-    """Raises :class:`BadInput` if ``new`` is a member as ``old`` is, so that the cluster would only get smaller and
-    tolerate less.
+    """Raise :class:`BadInput` if both nodes are full members and removing ``old`` would reduce fault tolerance.
 
-    An interrupted replacement has a newcomer that is a member, too. But then there is one member more than before, or
-    the old one is no longer listed, labelled or configured, or the rollout is held.
+    The new node is also a member after an interrupted replacement, which must not be rejected. In that case the cluster
+    has one extra member, or the rollout is paused, or ``old`` is missing from NODE_IPS, the labeled nodes or the Raft
+    configuration.
     """
     members = [health.member_hosts(view, database) for database in DATABASES]
     places = [*members, lookup.node_ips(view), [node.address for node in view.labelled()]]
@@ -149,15 +167,17 @@ def _refuse_member(view: ClusterView, old: Node, new: Node) -> None:
 
 
 def _changed(view: ClusterView, old: Node | None, new: Node | None, options: Options, mended: frozenset[str]) -> Plan:
-    """The plan that takes ``old`` out and brings ``new`` in, or does one of both, by the best order that there is."""
+    """Build the plan that removes ``old`` and adds ``new`` in the best order. Either node may be None."""
     members = lookup.node_ips(view)
     if options.mend:
         nb, sb = (health.member_hosts(view, database) for database in DATABASES)
         members = tuple(host for host in dict.fromkeys([*members, *nb]) if host in nb and host in sb)
     after = tuple(host for host in members if old is None or host != old.address)
     if new is not None and not (new.address in after and lookup.is_member(view, new)):
-        after = (*(host for host in after if host != new.address), new.address)  # the first one may found a cluster
-    if options.mend:  # the order of the addresses is that of a running pod: so Kubernetes keeps the pods that have it
+        # Put the new node last, because the first address in NODE_IPS may bootstrap a cluster.
+        after = (*(host for host in after if host != new.address), new.address)
+    # Reuse the address order of a running pod, so that Kubernetes does not replace the pods that have this order.
+    if options.mend:
         running = (split_list(pod.env.get("NODE_IPS", "")) for pod in view.pods_of(CENTRAL))
         after = next((one for one in running if {*one} == {*after}), after)
     alive = old is not None and _alive(view, old)
@@ -174,7 +194,8 @@ def _changed(view: ClusterView, old: Node | None, new: Node | None, options: Opt
     typed += _clear_newcomer(view, new) if new is not None else []
     written = Writer(view, best, after, clients, accept_stall=options.accept_stall).steps()
     if not view.knows(Fact.NODE_IPS) and not any(isinstance(step, steps.SetEnv) for step in written):
-        written += hold(after)  # it may have others than the pods, which a rollout that goes on would bring in
+        # The Deployment's NODE_IPS may differ from that of its pods, and resuming the rollout would apply it.
+        written += hold(after)
     typed += written
     typed += [] if steps.ResumeRollout(CENTRAL) in typed else [steps.ResumeRollout(CENTRAL)]
     typed += [steps.SetMinReadySeconds(CENTRAL, 0), steps.RolloutStatus("Deployment", CENTRAL), steps.AwaitInOrder()]
@@ -200,7 +221,7 @@ def _blocked_members(view: ClusterView, old: Node | None) -> list[Node]:
 
 
 def _reason(view: ClusterView, old: Node | None, new: Node | None, best: Found) -> str:
-    """Why the kicks stand where they stand, in one sentence."""
+    """Return one sentence that explains the position of the kicks in the plan."""
     adds = "its pod first, held until it is a caught-up voter in both databases; then the others, one at a time"
     if old is None:
         return adds
@@ -209,7 +230,8 @@ def _reason(view: ClusterView, old: Node | None, new: Node | None, best: Found) 
     if not _alive(view, old):
         why = "a newcomer beside it would only raise the majority" if new else "its pod would block the rollout"
         return f"{'remove' if new else 'kick'} first: {old.name} is not alive in both databases, and {why}"
-    voters = max(best.change.after.bit_count(), 1) + 1  # the removal of the only member is refused
+    # Count at least one remaining member. Removing the only member is refused.
+    voters = max(best.change.after.bit_count(), 1) + 1
     spare, without = margin(voters, voters), margin(voters - 1, voters - 1)
     tolerated = f"{voters} servers tolerate {spare} failure{'s' * (spare != 1)}"
     turns = [step.command for step in best.order.steps if step.command.verb in (Verb.KICK_SB, Verb.ROLL)]
@@ -246,7 +268,7 @@ def _checks(
     if new is not None or Verb.ROLL in best.verbs:
         members = len(after) if best.order.cost.without else max(3, len(after))
         for check in plan_checks.restarts(view, members, options.accept_stall):
-            if old is not None and new is not None:  # where one is replaced already, there is nobody else who could be
+            if old is not None and new is not None:  # This is already a replacement, so do not suggest one.
                 yield check if check.verdict == preflight.OK else changed(check, todo="accept that: --accept-stall")
             elif check.verdict == preflight.REFUSED and old is not None and (back := _back(view, old)):
                 todo = f"bring its server back, if {old.name} is alive, and type the same again when it answers; or "
@@ -262,8 +284,11 @@ def _checks(
 
 
 def _back(view: ClusterView, node: Node) -> tuple[str, ...]:
-    """What gives a member that runs its pod back, if Kubernetes' lists leave none to it. A server that was kicked would
-    not be let in."""
+    """Return the commands that restore the pod of a member on a Ready node, if the Kubernetes configuration excludes
+    it.
+
+    Return no commands for a node that was kicked, because its servers could not rejoin.
+    """
     is_in = node.ready and not _alive(view, node) and lookup.is_member(view, node)
     return lists.typed(view, (node.address,)) if is_in else ()
 
@@ -275,8 +300,11 @@ def _no_member(view: ClusterView, node: Node) -> str:
 
 
 def _has_part(view: ClusterView, node: Node) -> bool:
-    """Whether anything of ``node`` is left in ovn-central, so that an interrupted run can be finished. True where no
-    server of a database answers; the plan's checks report that."""
+    """Return whether ovn-central or a client still refers to ``node``, so that an interrupted run can be completed.
+
+    Also return True during an incomplete change to an unknown node, or if no server of a database responds. The plan's
+    checks report the latter.
+    """
     listed = any(node.address in split_list(value) for w in view.workloads for value in w.env.values())
     old_pods = any(node.address in split_list(value) for pod in restartable_pods(view) for value in pod.env.values())
     if listed or old_pods or lookup.is_member(view, node) or node in view.labelled() or _unfinished(view):
@@ -285,7 +313,7 @@ def _has_part(view: ClusterView, node: Node) -> bool:
 
 
 def _is_in(view: ClusterView, node: Node) -> bool:
-    """Whether nothing is left to do: the node votes in both databases, and is in every list and pod."""
+    """Return whether ``node`` is fully added: labeled, a voter in both databases, and in every address list."""
     listed = lookup.node_ips(view)
     given = [one.env for one in view.workloads] + [one.env for one in restartable_pods(view)]
     lists = [split_list(env[name]) for env in given for name in ("NODE_IPS", "OVN_DB_IPS") if name in env]
@@ -295,13 +323,15 @@ def _is_in(view: ClusterView, node: Node) -> bool:
 
 
 def restartable_pods(view: ClusterView) -> tuple[Pod, ...]:
-    """Pods that a rollout can still replace: active, on a Ready node."""
+    """Return the pods that a rollout can still replace, which are the active pods on Ready nodes."""
     return tuple(p for p in view.pods if p.active and (node := view.node(p.node or "")) is not None and node.ready)
 
 
 def _unfinished(view: ClusterView) -> bool:
-    """Whether ovn-central is half-way through a change and nothing shows for which node: then the user's word
-    counts."""
+    """Return whether ovn-central has an incomplete change that cannot be attributed to a node.
+
+    In that case the change is assumed to concern the node that the user named.
+    """
     if any(check.verdict == preflight.REFUSED for check in plan_checks.halfway(view, ())):
         return False
     workload = lookup.central(view)
@@ -313,7 +343,7 @@ def _alive(view: ClusterView, node: Node) -> bool:
 
 
 def _clear_newcomer(view: ClusterView, node: Node) -> list[Step]:
-    """Clear the newcomer's directory, unless it is in already: then its files are a member's."""
+    """Return the step that clears the new node's database files, unless it is a member or already runs its pod."""
     pod = view.central_pod(node.name)
     running = pod is not None and pod.active and node.address in split_list(pod.env.get("NODE_IPS", ""))
     if running or lookup.is_member(view, node):
@@ -322,7 +352,7 @@ def _clear_newcomer(view: ClusterView, node: Node) -> list[Step]:
 
 
 def tell_clients(view: ClusterView, after: tuple[str, ...], options: Options = Options()) -> list[Step]:
-    """New addresses for every workload that connects to ovn-central; a last look at ovn-central's own."""
+    """Return the steps that set OVN_DB_IPS on every client of ovn-central and then verify the final state."""
     typed: list[Step] = []
     for workload in lookup.clients(view):
         typed.append(steps.SetEnv(workload.kind, workload.name, "OVN_DB_IPS", after))

@@ -1,7 +1,7 @@
-"""Mutation operators for procedures: each makes a plan with one mistake, as a careless change would.
+"""Mutation operators that inject one bug into a plan, as a careless change to a procedure might.
 
-A mutation names its step by what the step is, not by its number, so that it stays the same mistake when the plan is
-made anew half-way.
+A mutation identifies its step by class and parameters instead of by number. It therefore injects the same bug when the
+plan is regenerated during a run.
 """
 
 from __future__ import annotations
@@ -22,8 +22,10 @@ from harness.procedures.steps import Step
 
 
 class _Careless:
-    """A step without its precondition (``unchecked``), also where the step itself asks again before it acts; or without
-    the wait for its "done when" (``unawaited``)."""
+    """A step wrapper that skips the precondition (``unchecked``) or the wait for completion (``unawaited``).
+
+    The precondition is also skipped if the step checks it again immediately before acting.
+    """
 
     def __init__(self, step: Step, *, checks: bool, waits: bool) -> None:
         self._step = step
@@ -35,7 +37,7 @@ class _Careless:
 
     @property
     def plain(self) -> Step:
-        """The step as it is written: a check that is left out can't be seen in the text."""
+        """The wrapped step. Use it for display, because a skipped check is not visible in the commands."""
         return self._step
 
     def blocked(self, view: ClusterView) -> Any:
@@ -45,12 +47,12 @@ class _Careless:
         return self._step.pending(view) if self._waits else None
 
     def act(self, executor: Executor, view: ClusterView) -> Reply | None:
-        """Do what the step does, with this object as the step, so that checks within it are left out too."""
+        """Run the wrapped step's action with this wrapper as ``self``, so that its internal checks are skipped too."""
         return type(self._step).act(cast(Step, self), executor, view)
 
 
 class _Trusting(_Careless):
-    """A step that believes what the leader says of every member, and ignores the others' answers."""
+    """A step wrapper that trusts the leader's report about every member and ignores the other servers' responses."""
 
     def __init__(self, step: Step) -> None:
         super().__init__(step, checks=True, waits=True)
@@ -75,7 +77,7 @@ class _Trusting(_Careless):
 
 
 Other = tuple[str, str]
-"""Name and address of a node that the procedure is not about."""
+"""The name and address of a node that the procedure does not target."""
 
 
 def _unchecked(step: Step, other: Other) -> list[Step]:
@@ -118,7 +120,7 @@ def _trusting(step: Step, other: Other) -> list[Step]:
 
 
 def _at_once(step: Step, other: Other) -> list[Step]:
-    """The step for all pods at once: the whole rollout, or every pod of a DaemonSet."""
+    """Return steps that restart all pods in one go: the entire rollout, or every pod of a DaemonSet."""
     if isinstance(step, steps.RollNextPod):
         resumed = cast(Step, _Careless(steps.ResumeRollout(CENTRAL), checks=False, waits=True))
         return [resumed, steps.RolloutStatus("Deployment", CENTRAL)]
@@ -138,14 +140,14 @@ _KINDS: dict[str, Callable[[Step, Other], list[Step]]] = {
     "one-address-less": _addresses(lambda given: given[:-1]),
 }
 LATER = "later"
-"""The step and the one after it change places."""
+"""The mutation that swaps a step with the next step."""
 KINDS = (*_KINDS, LATER)
 
 _FORM = re.compile(r"(?P<kind>[a-z-]+) (?P<step>.+)")
 
 
 def keys(plan: Plan) -> tuple[str, ...]:
-    """A name for each step of ``plan``, such as ``Remove(nb, 172.18.0.5)``; ``#2`` for the second of the same kind."""
+    """Return a unique key for each step, such as ``Remove(nb, 172.18.0.5)``. Repeated keys get ``#2``, ``#3``, etc."""
     seen: Counter[str] = Counter()
     found = []
     for step in plan.steps:
@@ -158,7 +160,7 @@ def keys(plan: Plan) -> tuple[str, ...]:
 
 
 def mutations(plan: Plan, view: ClusterView) -> Iterator[str]:
-    """Every mutation that changes ``plan``, as text such as ``drop Remove(nb, 172.18.0.5)``."""
+    """Yield every mutation that changes ``plan``, as a string such as ``drop Remove(nb, 172.18.0.5)``."""
     other = bystander(plan, view)
     for key, step in zip(keys(plan), plan.steps, strict=True):
         for kind, change in _KINDS.items():
@@ -169,16 +171,16 @@ def mutations(plan: Plan, view: ClusterView) -> Iterator[str]:
 
 
 def bystander(plan: Plan, view: ClusterView) -> Other:
-    """A member that neither leaves nor comes in, for mistakes that take the wrong node."""
+    """Return a labeled node that the plan neither adds nor removes, for mutations that target the wrong node."""
     about = {target.node for target in (plan.old, plan.new) if target is not None}
     found = next((node for node in view.labelled() if node.name not in about), None)
     return (found.name, host_of(found.address)) if found is not None else ("", "")
 
 
 def mutated(plan: Plan, mutation: str, view: ClusterView) -> Plan:
-    """``plan`` with the mistake; unchanged if it has no such step (any more).
+    """Return ``plan`` with ``mutation`` applied, or unchanged if it does not contain the step.
 
-    Raises :class:`BadInput` for a text that is no mutation.
+    Raise :class:`BadInput` if ``mutation`` is not a valid mutation.
     """
     match = _FORM.fullmatch(mutation)
     if match is None or match["kind"] not in KINDS:
@@ -196,7 +198,7 @@ def mutated(plan: Plan, mutation: str, view: ClusterView) -> Plan:
 
 
 def places(plan: Plan, mutation: str, view: ClusterView) -> tuple[range, ...]:
-    """Where each step of ``plan`` is after the mutation, from 0: nowhere, at one place, or at several."""
+    """Return the zero-based positions of each step after the mutation. The range of a dropped step is empty."""
     kind, _, key = mutation.partition(" ")
     names, numbers = keys(plan), [range(at, at + 1) for at in range(len(plan.steps))]
     if key not in names:
@@ -211,5 +213,5 @@ def places(plan: Plan, mutation: str, view: ClusterView) -> tuple[range, ...]:
 
 
 def written(plan: Plan) -> Plan:
-    """``plan`` as a reader sees it, without the checks and waits that only show when it runs."""
+    """Return ``plan`` without the step wrappers, whose skipped checks and waits are only visible at run time."""
     return replace(plan, steps=tuple(step.plain if isinstance(step, _Careless) else step for step in plan.steps))

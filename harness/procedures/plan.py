@@ -1,4 +1,4 @@
-"""A plan: a procedure for one cluster and one node, as data that can be printed, saved and run."""
+"""The plan: a procedure applied to a specific cluster and node, as data that can be printed, saved and run."""
 
 from __future__ import annotations
 
@@ -51,14 +51,17 @@ def is_guarded(procedure: str) -> bool:
 
 @dataclass(frozen=True, slots=True)
 class Target:
-    """A node that a procedure is about, as it was when the plan was made."""
+    """The name and address of a node that a plan changes, recorded when the plan was created."""
 
     node: str
     address: str
 
     def misplaced(self, view: ClusterView) -> str:
-        """Why it is not in ``view`` as the plan has it; "" if it is. A member whose Node was deleted is called by its
-        address, and nothing tells of it any more once it is out."""
+        """Describe how the node in ``view`` differs from this target, or return "" if it matches.
+
+        A member whose Node object was deleted is named by its address. It may be absent, because the view no longer
+        contains it after its removal.
+        """
         node = view.node(self.node)
         if node is not None:
             return "" if node.address == self.address else f"is at {node.address} here"
@@ -67,10 +70,14 @@ class Target:
 
 @dataclass(frozen=True, slots=True)
 class Plan:
-    """``procedure`` (documented or guarded) for ``verb`` (remove, add, replace), as steps.
+    """The steps that implement ``verb`` (such as remove, add or replace) with ``procedure`` (such as guarded).
 
-    ``old`` leaves, ``new`` comes in. ``order`` says which order was chosen and why; ``notes`` what the operator must
-    know before starting; ``checks`` the preflight's verdicts on the view that the plan was made from.
+    Attributes:
+        old: The node that is removed, if any.
+        new: The node that is added, if any.
+        order: An explanation of the chosen step order.
+        notes: Information that the operator needs before starting.
+        checks: The preflight results for the view that the plan is based on.
     """
 
     procedure: str
@@ -82,35 +89,37 @@ class Plan:
     notes: tuple[str, ...] = ()
     checks: tuple[Check, ...] = ()
     bound: Binding | None = None
-    """The cluster that it was made for, where that is a real one."""
+    """The real cluster that the plan was created for, if any."""
     exported_steps: tuple[Step, ...] | None = ()
-    """All steps that it had when it was exported, if it was read from a runbook; None if the runbook does not say."""
+    """For a plan read from a runbook, all steps at the time of export. None if the runbook does not record them."""
     lab: Versions | None = None
-    """The releases of the lab that it was made for, where that is no real cluster."""
+    """The component versions of the lab that the plan was created for, if it was not created for a real cluster."""
 
     @property
     def refusals(self) -> tuple[Check, ...]:
-        """The checks that forbid the plan; first those that protect the last copy of the data."""
+        """The checks that block the plan. Checks that protect the last copy of the data come first."""
         refused = (check for check in self.checks if check.verdict == "refused")
         return tuple(sorted(refused, key=lambda check: check.id != "LAST-COPY"))
 
     @property
     def target(self) -> Target:
-        """The node that gave the plan its name."""
+        """The node that the plan is named after: the old node if there is one, otherwise the new node."""
         target = self.old or self.new
         assert target is not None, "a plan is about a node"
         return target
 
     @property
     def digest(self) -> str:
-        """Names what the plan does: the same steps give the same digest. Those for kube-ovn-monitor don't count: a lab,
-        in which the plan is rehearsed, has none."""
+        """A hash of the procedure, the verb and the steps.
+
+        Steps for kube-ovn-monitor are excluded, because the labs in which plans are rehearsed do not run it.
+        """
         steps = [step.as_dict() for step in self.steps if not isinstance(step, MoveMonitor | ScaleMonitor)]
         text = json.dumps([self.procedure, self.verb, steps], sort_keys=True)
         return hashlib.blake2b(text.encode(), digest_size=8).hexdigest()
 
     def forecast(self, view: ClusterView) -> tuple[StepForecast, ...]:
-        """Tolerance of nb and sb during and after every step, starting from ``view``."""
+        """Return the fault tolerance of nb and sb during and after every step, starting from ``view``."""
         rows = []
         now = Forecast.of(view)
         for step in self.steps:
@@ -122,7 +131,7 @@ class Plan:
         return tuple(rows)
 
     def lowest(self, view: ClusterView) -> dict[str, int]:
-        """How many servers may still fail at the worst moment that the plan announces, for each database."""
+        """Return the lowest forecast fault tolerance of each database, including its current tolerance."""
         now, rows = Forecast.of(view), self.forecast(view)
         return {
             db.value: min([now.of_database(db).margin, *(min(r.during[db.value], r.after[db.value]) for r in rows)])
@@ -130,8 +139,11 @@ class Plan:
         }
 
     def resting_points(self, view: ClusterView) -> tuple[bool, ...]:
-        """Whether a run that begins at ``view`` may be left for a while before its first step, and after each step: no
-        change is half made, and as many servers may fail as before it, or as when it is done."""
+        """Return whether it is safe to stop before the first step and after each step, starting from ``view``.
+
+        Stopping after a step is safe if no change is partially applied, and the fault tolerance is at least that at the
+        start or at the end of the plan.
+        """
         rows, now = self.forecast(view), Forecast.of(view)
         least = {db.value: min(now.of_database(db).margin, *(r.after[db.value] for r in rows[-1:])) for db in DATABASES}
         kept = (all(row.after[name] >= margin for name, margin in least.items()) for row in rows)
@@ -140,28 +152,30 @@ class Plan:
         return (not (unknown or apart), *(one and held for one, held in zip(safe, kept, strict=True)))
 
     def may_rest(self, view: ClusterView) -> bool:
-        """Whether a cluster that this plan finds half-way may be left as it is.
+        """Return whether a cluster with an incomplete change can safely stay in its current state.
 
-        Both databases have the same members, whom every client knows that writes, and as many servers may fail as when
-        the plan is done."""
+        Both databases must have the same members, and every write client must list them. The fault tolerance must be at
+        least that at the end of the plan. A live departing member must also share a pod's NODE_IPS with each other live
+        member.
+        """
         members = [frozenset(health.member_hosts(view, database)) for database in DATABASES]
         rows, now = self.forecast(view), Forecast.of(view)
         kept = all(not rows or now.of_database(db).margin >= rows[-1].after[db.value] for db in DATABASES)
         return members[0] == members[1] and kept and not self._untold(view) and not self._is_apart(view)
 
     def _is_apart(self, view: ClusterView) -> bool:
-        """Whether no pod's NODE_IPS lists both a live member that the plan removes and some other live member."""
+        """Return whether a live member that the plan removes shares no pod's NODE_IPS with some live member."""
         live = health.live_hosts(view, Database.SB)
         lists = [{*split_list(pod.env.get("NODE_IPS", ""))} for pod in view.pods_of(CENTRAL) if pod.active]
         leaving = [step.address for step in self.steps if isinstance(step, Remove) and step.address in live]
         return any(lists) and any(not any({old, other} <= one for one in lists) for old in leaving for other in live)
 
     def _untold(self, view: ClusterView) -> frozenset[str]:
-        """Members that the writing clients do not know, if a step of the plan gives these clients new addresses."""
+        """Return the members that a write client does not list, if the plan updates OVN_DB_IPS of a write client."""
         return unknown_to_writers(view) if any(map(_tells_writer, self.steps)) else frozenset()
 
     def as_dict(self) -> dict[str, Any]:
-        """The plan as plain data (JSON); :func:`load` reads it back."""
+        """Return the plan as JSON-compatible data. :func:`load` parses the serialized result."""
         return {
             "apiVersion": API_VERSION,
             "kind": "Plan",
@@ -181,7 +195,10 @@ class Plan:
 
 @dataclass(frozen=True, slots=True)
 class StepForecast:
-    """How many more servers may fail in nb and in sb, at the worst instant of a step and after it (< 0: no quorum)."""
+    """The number of server failures that each database tolerates at the worst point of a step and after the step.
+
+    A negative number means that the database has no quorum.
+    """
 
     step: Step
     during: Mapping[str, int]
@@ -189,13 +206,16 @@ class StepForecast:
 
 
 def writers(view: ClusterView) -> tuple[Workload, ...]:
-    """The clients that talk to leaders only: the Deployments with OVN_DB_IPS. If a leader is not in there, every write
-    waits. ovn-controller (the DaemonSets) reads from any member."""
+    """Return the write clients, which are the Deployments that have OVN_DB_IPS.
+
+    They connect only to leaders, so all of their writes stall if the leader is not listed. In contrast, ovn-controller
+    (in the DaemonSets) reads from any member.
+    """
     return tuple(one for one in view.workloads if one.kind == "Deployment" and "OVN_DB_IPS" in one.env)
 
 
 def unknown_to_writers(view: ClusterView) -> frozenset[str]:
-    """Members whose address a client that writes lacks, or one of its pods."""
+    """Return the member addresses that are missing from OVN_DB_IPS of a write client or of one of its pods."""
     members = {host for database in DATABASES for host in health.member_hosts(view, database)}
     clients = writers(view)
     pods = [pod for one in clients for pod in view.pods_of(one.app) if pod.active and on_live_node(view, pod)]
@@ -205,12 +225,15 @@ def unknown_to_writers(view: ClusterView) -> frozenset[str]:
 
 
 def safe_points(steps: Sequence[Step], unknown: Collection[str] = (), *, apart: bool = False) -> tuple[bool, ...]:
-    """Whether the cluster may be left as it is after each step: a look changes nothing, so it is as safe to stop after
-    it as after the change before it. While ovn-central is stopped no step is, nor while a server votes whom a client
-    that writes does not know; ``unknown`` are such members from before.
+    """Return whether it is safe to stop after each step.
 
-    Nor is any while a newcomer votes and the leaver is still to be removed (``apart``: that is so from the beginning):
-    if they lead one database each, no ovn-northd reaches both leaders, and only a run keeps them together."""
+    A read-only step is safe only if the preceding step is safe. No step is safe in these situations:
+
+    * ovn-central is stopped.
+    * A write client does not list one of the voters. ``unknown`` contains the voters that are unlisted at the start.
+    * The new node votes and the old node is not yet removed. ``apart`` means that this is true at the start. If each
+      node led one database, no ovn-northd could reach both leaders. Only an active run prevents that.
+    """
     told = {step.workload: frozenset[str]() for step in steps if _tells_writer(step)}
     voters = {*unknown}
     found: list[bool] = []
@@ -234,7 +257,9 @@ def _tells_writer(step: Step) -> TypeGuard[SetEnv]:
 
 
 def load(text: str, source: str = "the text") -> Plan:
-    """Read a saved plan. Raises :class:`BadInput` naming ``source`` if it is not one, or was changed by hand."""
+    """Parse a plan saved as JSON. Raise :class:`BadInput`, naming ``source``, if it is invalid or its steps were
+    edited.
+    """
     if not text.lstrip().startswith("{"):
         todo = "write one with `ovnswap plan ... -f plan.json`; `ovnswap rehearse` reads pages and runbooks, too"
         raise BadInput(f"{source} is not a plan: it is no JSON object", todo=todo)
@@ -270,7 +295,7 @@ def _releases(lab: Versions) -> dict[str, str]:
 
 
 def _lab(data: Mapping[str, str]) -> Versions:
-    """The reverse of :func:`_releases`."""
+    """Parse the output of :func:`_releases`."""
     _check("lab", data, _releases(Versions()))
     if not (release := re.fullmatch(r"([0-9]{1,2})\.([0-9]{1,3})", data["kubernetes"])):
         raise ValueError(f"{data['kubernetes']!r} is no Kubernetes release")
@@ -281,14 +306,16 @@ _CHECK = {name: [""] if value == () else value for name, value in Check("", "", 
 _TARGET = asdict(Target("", ""))
 _PLAN: dict[str, Any] = dict.fromkeys(("procedure", "verb", "order", "digest"), "")
 _PLAN |= {"old": _TARGET, "new": _TARGET, "notes": [""], "checks": [_CHECK], "steps": [{}]}
-"""What each part of a plan looks like."""
+"""A template with the expected type and structure of each field of a saved plan."""
 _NODES = {"remove": ("old",), "add": ("new",), "replace": ("old", "new")}
-"""The nodes that a plan must name, by verb; for other verbs either node will do."""
+"""The nodes that a plan must name, by verb. Other verbs require at least one of the two nodes."""
 
 
 def _check_parts(data: Mapping[str, Any]) -> None:
-    """Raises ValueError for a part with a value of another kind, for what this release would not heed, as somebody
-    means something by it, and for a plan that is about nobody."""
+    """Raise ValueError if a field has the wrong type, contains an unknown key, or a required node is missing.
+
+    Unknown keys are rejected because this release would silently ignore what their author intended.
+    """
     for name, usual in _PLAN.items():
         if data[name] is not None or usual is not _TARGET:
             _check(name, data[name], usual)

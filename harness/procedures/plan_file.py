@@ -1,4 +1,4 @@
-"""Reads a saved plan in either of its formats, JSON or YAML."""
+"""Read a plan that was saved as JSON or YAML."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A member's machine came back with another address: its old server goes, and the node comes in as a new one."""
+"""Plan the replacement of a member whose node has a new IP address: remove the old server and add a new one."""
 
 from __future__ import annotations
 
@@ -13,15 +13,16 @@ from harness.procedures.planning import lookup
 
 
 def plan_readdress(view: ClusterView, name: str, options: Options) -> Plan:
-    """Replace the address that ``name`` had by the one that it has: raft ties a server to the address with which it
-    joined (ovsdb(7)), so that its files are of no use any more.
+    """Return a plan that replaces the previous address of ``name`` with its current address.
 
-    Raises :class:`harness.errors.NothingToDo` if the node is a member where it is, :class:`BadInput` if no address is
-    left over.
+    Raft binds a server to the address that it joined with (see ovsdb(7)), so the node's files cannot be reused.
+
+    Raise :class:`harness.errors.NothingToDo` if the node is already a member at its current address. Raise
+    :class:`BadInput` if no previous address is found and the node is neither labeled nor a member.
     """
     node = lookup.node(view, name)
-    # Its old address is that of a member without a node; of several, the first belongs to the first node that runs
-    # ovn-central for nothing. A run that was cut off has left that address in NODE_IPS alone.
+    # The previous address belongs to a member without a node. If there are several, pair them in order with the nodes
+    # that run ovn-central but are not members. After an interrupted run, the address may remain only in NODE_IPS.
     members, strangers = homeless(view)
     old = next(
         (member.host for member, stranger in zip(members, strangers, strict=False) if stranger.name == node.name), ""

@@ -1,7 +1,8 @@
-"""Recover databases whose majority is lost for good: find the last copy, protect it, and build them anew from it.
+"""Recover databases that have permanently lost quorum: find the best remaining copy, protect it, and rebuild from it.
 
-Kube-OVN's page "OVN DB backup and recovery" (total failure) does the same without a look; what it leaves out hangs the
-others in ``joining``: saved raft headers, and the label that lets them start before the copy does.
+The total failure procedure in Kube-OVN's "OVN DB backup and recovery" does the same without checks. It overlooks the
+saved Raft headers, and the label that lets other servers start before the recovered one. Both leave the other servers
+stuck in ``joining``.
 """
 
 from __future__ import annotations
@@ -50,13 +51,20 @@ from harness.util.quoting import word
 from harness.util.tagged_text import tag
 
 Further = dict[Database, tuple[DatabaseCopy, ...]]
-"""Copies that may have rows which the leader's cluster lacks."""
+"""The copies of each database that may contain rows missing from the current leader's cluster."""
 
 
 @dataclass(frozen=True, slots=True)
 class Loss:
-    """A database: its copies (the best one first), which servers (id, host) have none that anybody can see, how many
-    servers can run again where they are, and how many are needed."""
+    """The remaining copies of a database, and whether they are enough for quorum.
+
+    Attributes:
+        copies: The known copies, best first.
+        missing: The server ID and host of each member for which no copy was found.
+        left: The number of servers that can restart on their current nodes.
+        needed: The number of servers required for quorum.
+        is_lost: Whether the database must be rebuilt from a copy.
+    """
 
     database: Database
     copies: tuple[DatabaseCopy, ...]
@@ -70,17 +78,20 @@ class Loss:
         return self.copies[0]
 
     def on(self, node: str) -> DatabaseCopy | None:
-        """The best copy on a node."""
+        """Return the best copy on ``node``, or None if it has no copy."""
         return next((copy for copy in self.copies if copy.node == node), None)
 
 
 def recover(view: ClusterView, gone: tuple[str, ...], copy: str, look: Look) -> Plan:
-    """``gone`` are the nodes or addresses that the operator calls lost for good, ``copy`` is the node whose copy is to
-    be taken, "" for the best one; ``NODE/FILE`` names a file that was set aside there, or a database's own file:
-    then the copies of the other database stay as they are.
+    """Return a plan that recovers the databases that have lost quorum.
 
-    Raises :class:`NothingToDo` if both databases have a leader and all members, :class:`BadInput` if there is no copy,
-    or a name does not fit.
+    Args:
+        gone: The nodes or addresses that the operator declares permanently lost.
+        copy: The node whose copy to use, or "" for the best copy. ``NODE/FILE`` selects a file that was set aside, or
+            the regular file of one database. The copies of the other database then stay unchanged.
+
+    Raise :class:`NothingToDo` if both databases have a leader and all their members. Raise :class:`BadInput` if no copy
+    exists or a name is invalid.
     """
     asked = "".join(["recover", *(f" --gone {word(name)}" for name in gone), f" --copy {word(copy)}" * bool(copy)])
     whole, (copy, _, file) = copy, copy.partition("/")
@@ -95,7 +106,8 @@ def recover(view: ClusterView, gone: tuple[str, ...], copy: str, look: Look) -> 
         return plan
     _reject_foreign_copy(view, [one for one in copies if one.node == copy])
     further = {database: held for database in DATABASES if not alone and (held := ahead(view, database, copies))}
-    if further and not (copy and any(one.node == copy for one in copies)):  # a slip in the name gives nothing up
+    # A mistyped node name must not discard a copy.
+    if further and not (copy and any(one.node == copy for one in copies)):
         raise _which_counts(view, further)
     further = _with_unread(view, further, files, gone, copy)
     named, read = view.node(copy), {one.database for one in copies if one.node == copy}
@@ -122,15 +134,16 @@ def recover(view: ClusterView, gone: tuple[str, ...], copy: str, look: Look) -> 
         raise no_copy(view, missing, gone, files.get, asked)
     found = [loss for loss in losses.values() if loss is not None]
     lost = [loss for loss in found if loss.is_lost]
-    # A recovery that was cut off has made its new clusters, and the other nodes of NODE_IPS have yet to join.
+    # An interrupted recovery may have bootstrapped the new clusters before the other nodes in NODE_IPS could join.
     is_founded = _is_stopped(view) and all(len(loss.best.members) == 1 < len(view.node_ips) for loss in found)
     if not (missing or lost or is_founded):
         return _started_again(view, found, copies)
     if unreadable:
         return unreadable
     if any(view.name_at(dict(loss.best.members).get(loss.best.server_id, "")) != loss.best.node for loss in lost):
-        found = lost = [replace(loss, is_lost=True) for loss in found]  # none of that node's servers can run again
-    if _is_stopped(view):  # what was stopped is started again, whether it is lost or not
+        # A best copy is not at its server's address, so no server of that node can restart.
+        found = lost = [replace(loss, is_lost=True) for loss in found]
+    if _is_stopped(view):  # All servers are stopped, so also restart a database that is not lost.
         lost = found
     if alone and any(loss.is_lost and loss.database is not alone for loss in lost):
         raise BadInput(f"{file} is a copy of {alone}, and the other database is lost, too", todo="ovnswap status")
@@ -229,7 +242,10 @@ def _reject_foreign_copy(view: ClusterView, chosen: list[DatabaseCopy]) -> None:
 
 
 def _from_file(view: ClusterView, name: str, copies: tuple[DatabaseCopy, ...], asked: str) -> Plan | None:
-    """One database anew from the file ``NODE/FILE``, also if it has a leader; None if that was done, and it runs."""
+    """Return a plan that rebuilds one database from ``NODE/FILE``, even if the database has a leader.
+
+    Return None if the rebuild has already happened and ovn-central is running.
+    """
     node, _, file = name.partition("/")
     here = [one for one in copies if one.node == node]
     found = next((one for one in here if one.name == file and one.is_kept and one.members), None)
@@ -244,7 +260,7 @@ def _from_file(view: ClusterView, name: str, copies: tuple[DatabaseCopy, ...], a
         if (found := next((one for one in here if one.database is database and not one.is_kept), None)) is None:
             seen = f"{name} is older than a recovery that was begun on another node"
             raise BadInput(seen, todo="finish that one: ovnswap plan recover")
-    else:  # the servers to be set aside are today's, and not those that the file knows
+    else:  # Set aside the files of the current servers, not of the members recorded in the file.
         found = replace(found, members=tuple(("", host) for host in lookup.node_ips(view)))
     if not _is_stopped(view) and any(view.leader(db) is None for db in DATABASES if db is not database):
         raise BadInput(f"{file} is a copy of {database}, and the other database has no leader", todo="ovnswap status")
@@ -254,10 +270,13 @@ def _from_file(view: ClusterView, name: str, copies: tuple[DatabaseCopy, ...], a
 
 
 def _waiting_for_a_lone_leader(view: ClusterView, database: Database) -> Plan | None:
-    """A refused plan if most members do not answer a leader, which notices that after an election timer (ovsdb/raft.c):
-    a plan made before would leave this database out. None if all is well, or there is no leader."""
+    """Return a refused plan if the database has a leader but fewer than a quorum of its members respond, or else None.
+
+    Such a leader steps down only after an election timeout (ovsdb/raft.c). A plan created before then would skip this
+    database.
+    """
     pair = view.leader(database)
-    if pair is None or view.unknown:  # pasted text may lack what others say
+    if pair is None or view.unknown:  # Pasted input may omit the status of the other members.
         return None
     told = [(status.server_id[:4], host_of(status.address)) for _, status in view.statuses(database)]
     members = health.members(view, database)
@@ -272,7 +291,7 @@ def _waiting_for_a_lone_leader(view: ClusterView, database: Database) -> Plan | 
 
 
 def _is_stopped(view: ClusterView) -> bool:
-    """Whether somebody has scaled ovn-central to 0, as a recovery that was cut off does."""
+    """Return whether ovn-central is scaled to 0, for example by an interrupted recovery."""
     return lookup.central(view).replicas == 0
 
 
@@ -282,7 +301,7 @@ def _copy_choice_error(seen: str, *, todo: str, why: str = "") -> BadInput:
 
 
 def _which_counts(view: ClusterView, further: Further) -> BadInput:
-    """The question which of two copies counts: that of the leader, or one with rows that the leader lacks."""
+    """Return an error that asks the operator to choose between the leader's copy and one that may have other rows."""
     database, held = next(iter(further.items()))
     pair, names = view.leader(database), " and ".join(dict.fromkeys(one.node for one in held))
     leader = pair[0] if pair is not None else ""
@@ -307,7 +326,7 @@ def _which_counts(view: ClusterView, further: Further) -> BadInput:
 
 
 def _loss(view: ClusterView, database: Database, copies: Iterable[DatabaseCopy], copy: str) -> Loss | None:
-    """What is known of a database without a leader that counts; None if there is no copy."""
+    """Assess the copies of a database that has no authoritative leader. Return None if there is no usable copy."""
     every = [one for one in copies if one.database is database]
     found = [one for one in every if one.members and not was_replaced(one, every)]
     clusters = _clusters(database, found, copy, every)
@@ -322,14 +341,19 @@ def _loss(view: ClusterView, database: Database, copies: Iterable[DatabaseCopy],
     have = {one.server_id: view.name_at(listed[one.server_id]) == one.node for one in same if not one.is_kept}
     missing = tuple((server, host) for server, host in listed.items() if server not in have)
     left, needed = sum(have.values()), majority(len(listed))
-    same = same or tuple(held)  # only copies of servers that were kicked are left
+    same = same or tuple(held)  # Fall back to the copies of kicked servers if no others remain.
     return Loss(database, same, missing, left, needed, left < needed or view.leader(database) is not None)
 
 
 def _clusters(database: Database, found: list[DatabaseCopy], copy: str, every: list[DatabaseCopy]) -> set[str]:
-    """The cluster that counts: that of the node ``copy``, or else the only one with several members, as a server that
-    has lost its disk founds one for itself. Files that were set aside count where there is no such cluster. One that a
-    recovery has made counts beside the old one as soon as clients may have written there."""
+    """Return the IDs of the authoritative clusters. Raise :class:`BadInput` if the operator must choose one.
+
+    Use the clusters on the node ``copy`` if it has any, preferring files in use to files that were set aside. Otherwise
+    use the only cluster with several members, because a server that lost its disk bootstraps a single-member cluster.
+    If there is no such cluster, consider all copies, including those that were set aside.
+
+    A cluster created by an earlier recovery competes with the old cluster as soon as clients may have written to it.
+    """
     used = [one for one in found if not one.is_kept]
     kept = [one for one in found if one.is_kept]
     for copies in (used, kept):
@@ -353,12 +377,12 @@ def _clusters(database: Database, found: list[DatabaseCopy], copy: str, every: l
 
 
 def _chosen(view: ClusterView, lost: list[Loss], copy: str, asked: str) -> Node:
-    """The node from which everything is built anew. Raises :class:`BadInput` where no single one will do."""
+    """Return the node to rebuild all lost databases from. Raise :class:`BadInput` if no single node qualifies."""
     if copy:
         node = lookup.node(view, copy)
         if without := [loss for loss in lost if loss.on(node.name) is None]:
             names, other = " and ".join(str(loss.database) for loss in without), f"--copy {without[0].best.node}"
-            # With its file's name, as the node's name alone would give up the copy of the other database.
+            # Include the file name, because the node name alone would discard the copy of the other database.
             other += f"/{without[0].database.file}" * (len(without) < len(lost))
             first = f"{names} first: ovnswap plan {asked.replace(f'--copy {word(copy)}', other)}"
             todo = other if len(without) == len(lost) else first
@@ -377,7 +401,7 @@ def _chosen(view: ClusterView, lost: list[Loss], copy: str, asked: str) -> Node:
 
 
 def _unknown_terms(view: ClusterView, loss: Loss, typed: str) -> BadInput:
-    """The question whose copy is the best one, with the commands that answer it."""
+    """Return an error for an undetermined best copy, with the commands that show each copy's last term and index."""
     rivals = [one for one in loss.copies if not loss.best.covers(one) or not one.covers(loss.best)]
     names = " or ".join(one.node for one in rivals)
     asked = f"ovsdb-tool show-log /etc/ovn/{loss.database.file} | grep -B1 -E '^ (index|prev_term)' | tail -n 2"
@@ -392,8 +416,10 @@ def _unknown_terms(view: ClusterView, loss: Loss, typed: str) -> BadInput:
 
 
 def _away(view: ClusterView, lost: list[Loss], gone: tuple[str, ...], files: Files) -> tuple[str, ...]:
-    """The members without a copy that nobody calls gone, and that may come back: those whose node is there and answers
-    have shown that their disk is empty."""
+    """Return the hosts of members that have no known copy but may still return with one.
+
+    Exclude the hosts in ``gone``, and hosts that are known to have lost the server's file.
+    """
     given = {node.address if (node := view.node(name)) is not None else name for name in gone}
     missing = [(loss.database, *member) for loss in lost for member in loss.missing]
     away = (
@@ -403,8 +429,10 @@ def _away(view: ClusterView, lost: list[Loss], gone: tuple[str, ...], files: Fil
 
 
 def _is_new(view: ClusterView, database: Database, sid: str, host: str, files: Files) -> bool:
-    """Whether the disk at ``host`` has lost the file of the server ``sid``: another one runs there, or somebody has
-    looked, and no file is of that server."""
+    """Return whether ``host`` has lost the file of the server ``sid``.
+
+    This is the case if a different server runs there, or if its files were inspected and none belongs to ``sid``.
+    """
     told = [status.server_id[:4] for _, status in view.statuses(database) if host_of(status.address) == host]
     node = view.node_at(host)
     held = files.get(node.name) if node is not None and node.ready else None
@@ -414,18 +442,23 @@ def _is_new(view: ClusterView, database: Database, sid: str, host: str, files: F
 
 
 def _runs(view: ClusterView, host: str) -> bool:
-    """Whether a node that Kubernetes hears from has the address."""
+    """Return whether a Ready node has the address ``host``."""
     node = view.node_at(host)
     return node is not None and node.ready
 
 
 def _kicked(view: ClusterView, found: list[Loss], copies: Iterable[DatabaseCopy]) -> list[tuple[Database, Node]]:
-    """Members of one database with a file of the other one, which has kicked them. Their pods end again and again, and
-    take along a server that the majority needs. A file that may have rows which the others lack does not count."""
+    """Return each database and node where the node was kicked, but still has the file and is needed by the other
+    database.
+
+    The pod on such a node crash-loops, which also stops a server that is needed for quorum. Files that may contain rows
+    missing from the other copies are excluded.
+    """
     members = {db: {host_of(one.address) for one in health.members(view, db)} for db in DATABASES}
     members |= {loss.database: {host for _, host in loss.best.members} for loss in found}
     needed = {host for loss in found for host in members[loss.database]}
-    best = {loss.database: loss.best for loss in found}  # for the others, ahead() has compared with the leader
+    # For the other databases, ahead() has already compared the copies with the leader.
+    best = {loss.database: loss.best for loss in found}
     used = ((one, best.get(one.database, one)) for one in copies if one.members and not one.is_kept)
     older = (one for one, other in used if one.cluster_id == other.cluster_id and one.commit <= other.index)
     held = ((one.database, view.node(one.node)) for one in older)
@@ -433,16 +466,20 @@ def _kicked(view: ClusterView, found: list[Loss], copies: Iterable[DatabaseCopy]
 
 
 def _started_again(view: ClusterView, found: list[Loss], copies: Iterable[DatabaseCopy]) -> Plan:
-    """Nothing is lost: a leader is elected as soon as the members run that are left. Where ovn-central is stopped, as a
-    recovery that was cut off leaves it, or Kubernetes' lists or a kicked server keep members from running, it starts as
-    the copies have it: also with the labels and addresses of members that are down."""
+    """Return a plan for a cluster that has enough copies to elect a leader once the remaining members run.
+
+    The plan restarts ovn-central with the membership recorded in the copies, including the labels and addresses of
+    members that are down. This applies if an interrupted recovery left ovn-central stopped, or if NODE_IPS, the labels
+    or a kicked server prevent members from running. Otherwise the plan is refused.
+    """
     seen = [
         f"{loss.database}: {loss.left} of {len(loss.best.members)} members have their copies, {loss.needed} needed"
         for loss in found
     ]
     target = lookup.target(lookup.node(view, found[0].best.node))
     hosts = [*dict.fromkeys([target.address, *(host for loss in found for _, host in loss.best.members)])]
-    if kicked := _kicked(view, found, copies):  # the first of NODE_IPS founds a cluster where it has no file
+    # Reorder the hosts, because the first host in NODE_IPS bootstraps a cluster if it has no file.
+    if kicked := _kicked(view, found, copies):
         hosts += sorted(health.all_member_hosts(view).difference(hosts))
         hosts.sort(key=lambda host: 2 * any(node.address == host for _, node in kicked) + (not _runs(view, host)))
     pods = (pod for pod in view.pods_of(CENTRAL) if pod.active and view.knows(Fact.NODE_IPS))
@@ -455,7 +492,8 @@ def _started_again(view: ClusterView, found: list[Loss], copies: Iterable[Databa
     down = tuple(host for host in hosts if not _runs(view, host))
     missing = tuple(dict.fromkeys([*down, *(host for loss in found for _, host in loss.missing)]))
     members = [node for host in hosts if (node := view.node_at(host)) is not None]
-    leaderless = () if kicked else tuple(db.value for db in DATABASES)  # with a kicked server leaders come and go
+    # A kicked server makes leadership unstable, so do not require the databases to be leaderless.
+    leaderless = () if kicked else tuple(db.value for db in DATABASES)
     typed: list[Step] = [] if _is_stopped(view) else [steps.StopCentral(leaderless, ())]
     typed += listing(view, tuple(hosts))
     typed += [steps.SetOldAside(database, node.name, node.address, view.directory) for database, node in kicked]
@@ -480,8 +518,13 @@ def _plan(
     copies: Iterable[DatabaseCopy],
     split: Iterable[Database] = (),
 ) -> Plan:
-    """``asked`` is the command's verb with its options. ``split``: databases that are not lost, and whose second
-    cluster is given up. It would start again with ovn-central, and take more rows."""
+    """Build the plan that rebuilds the ``lost`` databases from the copies on ``chosen``.
+
+    Args:
+        asked: The verb and options of the command, for use in advice.
+        split: Databases that are not lost but have a second cluster to discard. That cluster would otherwise restart
+            with ovn-central and accept more writes.
+    """
     databases = tuple(loss.database for loss in lost)
     names = tuple(database.value for database in databases)
     dead = {host for loss in lost for _, host in loss.best.members if not _runs(view, host)}
@@ -501,14 +544,15 @@ def _plan(
     typed += [steps.Unlabel(node.name, view.label[0]) for node in out]
     typed += listing(view, after)
     for loss in lost:
-        own = loss.on(chosen.name)  # a sole member starts by itself
+        own = loss.on(chosen.name)  # A single-member cluster can start without being bootstrapped again.
         if own and loss.is_lost and (own.is_kept or [host for _, host in own.members] != [chosen.address]):
             source = own.name if own.is_kept else ""
             typed.append(steps.FoundCluster(loss.database, chosen.name, chosen.address, view.directory, source))
     for loss in lost:
         unmoved = (one for one in loss.copies if dict(one.members).get(one.server_id) not in dead)
         stay = {one.node for one in unmoved} if not loss.is_lost else set()
-        # A node in no list that keeps the cluster which is given up would look like the last copy afterwards.
+        # Include unlisted nodes that have a file of the discarded cluster. It would later be mistaken for the last
+        # copy.
         given_up = [status.cluster_id for database, _, status in founded if database is loss.database]
         strays = {one.node for one in copies if one.cluster_id in given_up and not one.is_kept} - {chosen.name}
         outside = [node for node in view.nodes if node.name in strays and node not in others]
@@ -521,11 +565,12 @@ def _plan(
     else:
         typed += [steps.Label(node.name, *view.label) for node in (chosen, *others) if node not in view.labelled()]
         typed.append(steps.Scale(CENTRAL, len(after)))
-        down = tuple(sorted(dead.union(node.address for _, node in rivals)))  # a rival's old id is still a member
+        # The previous server ID of a rival leader is still a member.
+        down = tuple(sorted(dead.union(node.address for _, node in rivals)))
         for node in sorted((chosen, *others), key=lambda one: one.address in down):
             typed += [steps.RemoveStale(db, node.name, node.address, down) for db, rival in rivals if rival is node]
             typed.append(steps.AwaitVoter(node.name, node.address, down))
-    *clients, end = tell_clients(view, after)  # Deployments restart also where their addresses stay as they are
+    *clients, end = tell_clients(view, after)  # Deployments must restart even if their addresses do not change.
     typed += [*([steps.ResetAgents()] if Database.SB in databases else []), *clients, *_writers(view, after), end]
     joins = "; then the others join it" + " one by one" * (len(others) > 1) if others else ""
     order = f"{' and '.join(names)} from the copy on {chosen.name}, which starts alone{joins}"
@@ -535,7 +580,10 @@ def _plan(
 
 
 def _writers(view: ClusterView, told: tuple[str, ...]) -> Iterator[Step]:
-    """Restarts the Deployments that have the addresses ``told``: a change of these would do it."""
+    """Yield steps that restart the client Deployments whose OVN_DB_IPS already equals ``told``.
+
+    The other Deployments restart anyway when the variable changes.
+    """
     for one in lookup.clients(view):
         if one.kind == "Deployment" and split_list(one.env["OVN_DB_IPS"]) == told:
             yield from (steps.RestartWriter(one.app), steps.AwaitClients(one.name))
@@ -574,7 +622,7 @@ def _checks(
 
 
 def _passed_over(lost: list[Loss], chosen: Node) -> Iterator[Check]:
-    """A warning for each database of which the operator has named another copy than the best one."""
+    """Yield a warning for each database whose copy on ``chosen`` is behind the best copy."""
     for loss in lost:
         own = loss.on(chosen.name)
         if own is not None and loss.best.covers(own) and not own.covers(loss.best):
@@ -584,7 +632,7 @@ def _passed_over(lost: list[Loss], chosen: Node) -> Iterator[Check]:
 
 
 def _notes(view: ClusterView, lost: list[Loss], chosen: Node, leaders: list[tuple[Database, str]]) -> tuple[str, ...]:
-    """What will be lost, as far as anybody can know. ``leaders``: the nodes that lead a cluster which is stopped."""
+    """Return notes about the data that may be lost. ``leaders`` lists the leaders of the clusters being stopped."""
     notes = []
     for loss in lost:
         own = loss.on(chosen.name) or loss.best
@@ -617,31 +665,36 @@ def _notes(view: ClusterView, lost: list[Loss], chosen: Node, leaders: list[tupl
 
 
 def _finish(view: ClusterView, gone: tuple[str, ...], further: Further, copy: str, files: Files, asked: str) -> Plan:
-    """What is left of a recovery that was cut off when its databases had leaders again: nobody who is gone is in
-    NODE_IPS, and whoever else it lists comes in. The copies that go ``further`` are given up, as the operator said.
-    Raises :class:`NothingToDo` if that is so."""
+    """Return the remaining steps of a recovery that was interrupted after both databases had a leader again.
+
+    The plan removes the lost nodes from NODE_IPS and adds the other listed nodes as members. It sets aside the copies
+    in ``further``, which the operator has chosen to discard. Raise :class:`NothingToDo` if no work remains.
+    """
     members = [set(health.member_hosts(view, database)) for database in DATABASES]
     listed = lookup.node_ips(view)
     lost = {node.address if (node := view.node(name)) is not None else name for name in gone}
     after = tuple(host for host in listed if host not in lost or any(host in hosts for hosts in members))
     given_up = [one.node for copies in further.values() for one in copies]
-    is_halfway = not health.all_member_hosts(view) <= {*after}  # no recovery leaves that: the lists are a change's
+    # A member that is missing from NODE_IPS indicates an incomplete membership change, not an interrupted recovery.
+    is_halfway = not health.all_member_hosts(view) <= {*after}
     if is_halfway and (named := view.node(copy)) and not _of_other_clusters(view, named, further):
         given_up += [node.name for node in view.nodes if _of_other_clusters(view, node, further)]
     waiting = [host for host in after if any(host not in hosts for hosts in members) or view.name_at(host) in given_up]
     nodes = [node for host in waiting if (node := view.node_at(host)) is not None and node.ready]
-    # A server that was kicked from one database does not come in by waiting: that is a repair.
+    # A server that was kicked from one database does not rejoin by itself. It needs the repair procedure.
     pods = (pod for pod in view.pods_of(CENTRAL) if pod.restarts and not pod.ready and pod.node not in given_up)
     kicked = {pod.node for pod in pods if pod.address in health.all_member_hosts(view)}
     nodes = [node for node in nodes if node.name not in kicked or _of_other_clusters(view, node, further)]
     first = view.node_at(after[0]) if after else None
-    counts = view.node(copy) or first  # a run that is taken up names this node's copy
-    if (central := view.workload(CENTRAL)) is not None and central.paused:  # a newcomer waits for its own change
+    counts = view.node(copy) or first  # A resumed run passes this node to --copy.
+    # A joining node that the paused rollout excludes is left to its own membership change.
+    if (central := view.workload(CENTRAL)) is not None and central.paused:
         lists = {pod.node: split_list(pod.env.get("NODE_IPS", "")) for pod in view.pods_of(CENTRAL) if pod.active}
         nodes = [node for node in nodes if node.address in (lists.get(node.name) or listed)]
     converted = _converted(view, nodes, further, files)
     placed = len(after) - sum(view.central_pod(node.name) is None for node in nodes)
-    if converted and lookup.central(view).replicas < placed:  # or a member without a pod gets the one that is restarted
+    # Scale up first, or the restarted pod could be scheduled onto a member that has no pod.
+    if converted and lookup.central(view).replicas < placed:
         converted.insert(0, steps.Scale(CENTRAL, placed))
     outside = [node for node in view.nodes if node.name in given_up and node not in nodes]
     converted += [
@@ -670,7 +723,7 @@ def _finish(view: ClusterView, gone: tuple[str, ...], further: Further, copy: st
         if refusal := _refuse_unread(view, silent_files, list(DATABASES), gone, asked):
             return refusal
         if unseen := [name for name in silent if _is_uninspected(files, name)]:
-            raise not_seen(view, (), unseen, asked)  # what --copy is to give up may be in these files
+            raise not_seen(view, (), unseen, asked)  # These files may contain the copy that --copy is meant to discard.
         raise NothingToDo("nb and sb have a leader each: no majority is lost", todo="ovnswap status")
     typed += [steps.ResetAgents(), *tell_clients(view, after)]
     order = (
@@ -681,11 +734,10 @@ def _finish(view: ClusterView, gone: tuple[str, ...], further: Further, copy: st
 
 
 def _converted(view: ClusterView, nodes: list[Node], further: Further, files: Files) -> list[Step]:
-    """Steps that let servers start anew with a copy of the cluster that is kept, if they run with files of another
-    cluster, or with a copy that is given up.
+    """Return steps that make servers rejoin the retained cluster if their files are foreign or are to be discarded.
 
-    Servers that only join have nothing to back up, and come last: members of the old cluster dial every address that
-    they know, and a joining server takes over the first cluster id that it hears.
+    Servers that are still joining have nothing to back up, and are handled last. Members of the old cluster connect to
+    every address that they know, and a joining server adopts the first cluster ID that it receives.
     """
     told = {node.name: _of_other_clusters(view, node, further) for node in nodes}
     turns = [node for node in nodes if told[node.name]]
@@ -694,18 +746,19 @@ def _converted(view: ClusterView, nodes: list[Node], further: Further, files: Fi
     )
     typed: list[Step] = []
     both = {*view.node_ips}.intersection(*(health.live_hosts(view, db) for db in DATABASES))
-    healed: list[Database] = []  # these have got a live server for a dead one, and can spare another
+    # Databases in which a live server has replaced a dead one, so they can tolerate another restart.
+    healed: list[Database] = []
     for number, node in enumerate(turns, start=1):
         old = told[node.name]
         anew = [db for db in DATABASES if db in old or node.address not in health.member_hosts(view, db)]
-        there = files[node.name].names if node.name in files else None  # a run that was cut off may have renamed them
+        there = files[node.name].names if node.name in files else None  # An interrupted run may have renamed the files.
         served = [db for db, one in old.items() if one is not None and not health.is_joining(one)]
         typed += [steps.Backup(db, node.name) for db in served if there is None or db.file in there]
         down = (*(other.address for other in turns[number:]), *_out_of_order(view, node))
         stale = [db for db in old if stale_entries(view, db, node.address)]
         typed += [steps.RemoveStale(db, node.name, node.address, down) for db in stale]
         if both and any(is_needed(view, db, node) for db in DATABASES if db not in (*anew, *healed)):
-            # Without a leader in sight, the first of NODE_IPS founds a cluster where it has no file.
+            # The first host in NODE_IPS bootstraps a new cluster if it has no file and finds no leader.
             hosts = tuple(sorted(view.node_ips, key=lambda one: one not in both))
             typed += [steps.StopCentral((), ()), *listing(view, hosts)]
             typed += [steps.SetOldAside(db, node.name, node.address, view.directory, db in old) for db in anew]
@@ -718,14 +771,17 @@ def _converted(view: ClusterView, nodes: list[Node], further: Further, files: Fi
 
 
 def _out_of_order(view: ClusterView, node: Node) -> tuple[str, ...]:
-    """Other members that do not run, or have a dead id beside their own. Their repair waits until ``node`` is back."""
+    """Return the other members that are down or have a stale server ID. Their repair waits until ``node`` rejoins."""
     doubled = {host for db in DATABASES for host in health.doubled_hosts(view, db)}
     silent = {host for host in health.all_member_hosts(view) if health.is_down(view, host)}
     return tuple(sorted((doubled | silent) - {node.address}))
 
 
 def _of_other_clusters(view: ClusterView, node: Node, further: Further) -> dict[Database, MemberStatus | None]:
-    """The status of each server on ``node`` that is of another cluster or given up; None if it does not answer."""
+    """Return the status of each server on ``node`` that belongs to another cluster or whose copy is to be discarded.
+
+    The status is None if the server does not respond.
+    """
     told = {db: dict(view.statuses(db)).get(node.name) for db in DATABASES}
     given_up = [db for db, copies in further.items() if any(copy.node == node.name for copy in copies)]
     return {
@@ -736,7 +792,7 @@ def _of_other_clusters(view: ClusterView, node: Node, further: Further) -> dict[
 
 
 def _joined(view: ClusterView, after: tuple[str, ...], nodes: list[Node]) -> list[Step]:
-    """Steps that bring the other nodes in, one after the other. Nodes whose pod runs already come first."""
+    """Return steps that add ``nodes`` one at a time, starting with the nodes that already have a pod."""
     run = [node for node in nodes if view.central_pod(node.name) is not None]
     typed: list[Step] = []
     for node in run:

@@ -1,4 +1,4 @@
-"""Why a recovery finds no copy of a database, and what to type next."""
+"""Errors that explain why a recovery found no copy of a database, and which command to run next."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ from harness.util.quoting import clean, only_on, word
 from harness.util.tagged_text import tag
 
 LOOKS = "looks, and asks before it changes anything"
-"""Follows a command of ``apply``, where files can only be read by a pod that is made for it."""
+"""The text that follows a suggested ``apply`` command when reading the files requires a helper pod."""
 
 
 def recommend_apply(command: str, *, before: str = "", after: str = "") -> str:
@@ -35,8 +35,13 @@ def recommend_apply(command: str, *, before: str = "", after: str = "") -> str:
 def no_copy(
     view: ClusterView, missing: Sequence[Database], gone: tuple[str, ...], look: Look, typed: str = "recover"
 ) -> BadInput:
-    """``missing`` are the databases without a copy, ``gone`` are the nodes or addresses that the operator calls lost
-    for good, ``typed`` is the verb with its options."""
+    """Return the error for databases that have no known copy, with the most specific advice available.
+
+    Args:
+        missing: The databases without a copy.
+        gone: The nodes or addresses that the operator declares permanently lost.
+        typed: The verb and options of the command, for use in advice.
+    """
     which = _and(missing)
     left = f"no copy of {which} is left on any node that can be reached"
     if kept := _put_back(view, look):
@@ -49,7 +54,7 @@ def no_copy(
         named = " ".join(f"--gone {name}" for name in gone if name in {n for o in unseen for n in (o.name, o.address)})
         seen = f"{named}: {_and(node.name for node in unseen)} can be reached, and nobody else has a copy of {which}"
         return BadInput(seen, why="--gone is for disks that are lost for good", todo=f"the same without {named}")
-    # The members that can't be reached and that nobody calls lost: nodes, or addresses that no node has.
+    # Find the unreachable members that are not declared lost. Use the address if no node has it.
     at = {host: view.node_at(host) for host in (*lookup.node_ips(view), *(one.address for one in places(view)))}
     down = {host: node.name if node is not None else host for host, node in at.items() if not (node and node.ready)}
     if away := [name for host, name in down.items() if not {host, name}.intersection(gone)]:
@@ -75,7 +80,10 @@ def no_copy(
 
 
 def in_container(view: ClusterView, node: str, command: str) -> str:
-    """``command`` where ovn-central's tools and files are on ``node``, whether it has a pod or not."""
+    """Return a command or an instruction that runs ``command`` with ovn-central's tools and files on ``node``.
+
+    The result is an instruction to use a separate container if the node has no ovn-central pod.
+    """
     pod = view.central_pod(node)
     if pod is not None:
         return lines.in_pod(view, pod.name, command)
@@ -87,7 +95,7 @@ def _and(words: Iterable[object]) -> str:
 
 
 def _names(look: Look, node: Node) -> tuple[str, ...] | None:
-    """What is in the node's directory; None if nobody could look."""
+    """Return the file names in the node's database directory, or None if it could not be inspected."""
     files = look(node.name)
     return files.names if files is not None else None
 
@@ -98,9 +106,9 @@ def _is_known(look: Look, node: Node, databases: Sequence[Database]) -> bool:
 
 
 def not_seen(view: ClusterView, missing: Sequence[Database], nodes: Sequence[str], typed: str) -> BadInput:
-    """The question what the copies are on nodes where nobody has looked, and whose servers have not answered."""
+    """Return an error that requests information about nodes with uninspected files and unresponsive servers."""
     pods = [pod for name in nodes if (pod := view.central_pod(name)) and pod.phase == "Running" and not pod.reason]
-    if not (pods and missing and view.unknown):  # only a text can be added to
+    if not (pods and missing and view.unknown):  # More command output can only be added to pasted input.
         return BadInput(
             f"nobody has looked at the databases' files on {_and(nodes)}",
             why="where ovn-central does not run, a look takes a pod there, and a plan makes none",
@@ -120,7 +128,7 @@ def not_seen(view: ClusterView, missing: Sequence[Database], nodes: Sequence[str
 
 
 def _is_unread(view: ClusterView, node: Node, database: Database, look: Look) -> bool:
-    """True if the database's file is there, could not be read, and no server on the node answers for it."""
+    """Return whether the database file exists but could not be read, and no server on the node reports its status."""
     files = look(node.name)
     if files is None or database.file not in (files.names or ()) or node.name in dict(view.statuses(database)):
         return False
@@ -132,7 +140,9 @@ def _directory(view: ClusterView) -> str:
 
 
 def _put_back(view: ClusterView, look: Look) -> str:
-    """How to take the copies that an earlier recovery or Kube-OVN's start script has left; "" if there is none."""
+    """Return instructions to restore copies saved by an earlier recovery or Kube-OVN's start script, or "" if none
+    exist.
+    """
     here, typed = _directory(view), []
     for node in places(view):
         names = sorted(_names(look, node) or ())
@@ -147,8 +157,11 @@ def _put_back(view: ClusterView, look: Look) -> str:
 
 
 def _anew(view: ClusterView, missing: Sequence[Database], here: Sequence[Node]) -> str:
-    """What lets Kube-OVN found empty databases, which take a backup: it does so on the first node of NODE_IPS, if that
-    has no file. The old files get other names."""
+    """Return instructions that make Kube-OVN bootstrap empty databases, into which a backup can be restored.
+
+    The instructions rename the old files, because Kube-OVN bootstraps on the first node in NODE_IPS only if it has no
+    file.
+    """
     if not here:
         label = Label(lines.placeholder("NODE"), *view.label).commands(view)[0]
         return f"{label} for each node that is to run {CENTRAL}, and the same again"

@@ -1,5 +1,8 @@
-"""The way out of what is wrong with a cluster, found by trying: what is advised would be granted as things are, so that
-no advice ends in a refusal or leads in a circle."""
+"""Find a remedy for each problem in a cluster by building candidate plans.
+
+A plan is recommended only if it passes its preflight checks in the current state. This prevents advice that leads to a
+refusal or to a loop.
+"""
 
 from __future__ import annotations
 
@@ -38,20 +41,22 @@ DOES = {
     "remove": "take it out",
     "recover": "build the databases anew from the best copy",
 }
-"""What the plan for each verb does about what is wrong."""
+"""A description of how each verb's plan fixes a problem."""
 
 
 SET_LISTS = "set Kubernetes' lists to the members that raft has"
 NO_WAY = "wait a minute, then look again"
 OPEN = ("AWAY", "MAJORITY", "LEFT", "FIRST", "Q-ROLL")
-"""Checks of plans that say what is in their way, and name nothing that was tried."""
+"""The IDs of plan checks that report a blocker without a verified remedy."""
 
 
 def diagnose(
     view: ClusterView, files: Mapping[str, NodeFiles] | None = None, *, begun: bool = False
 ) -> tuple[Check, ...]:
-    """Everything that is wrong, the conditions that forbid a change first, each with its way out; empty if all is in
-    order. ``files`` are the database directories that were looked at, by node; ``begun``: a run is not over."""
+    """Return all findings with their remedies, blocking findings first. The result is empty for a healthy cluster.
+
+    ``files`` contains the inspected database directories, by node. ``begun`` means that a run is unfinished.
+    """
     ways = WaysOut(view, (files or {}).get, begun=begun)
     found = [ways.told(check) for check in diagnosis.findings(view, files)]
     requests = [(check, request) for check in found if (request := find_tag(check.todo, OutputRequest))]
@@ -63,19 +68,19 @@ def diagnose(
 
 
 def needs_way(check: Check) -> bool:
-    """Whether ``check`` is more than a warning that says by itself what to do."""
+    """Return whether ``check`` needs a remedy. Warnings other than DRIFT already include their own advice."""
     return check.verdict == REFUSED or check.id == "DRIFT"
 
 
 def plan_for(wanted: Wanted, view: ClusterView, look: Look) -> Plan:
-    """The plan for what somebody asks, as :func:`make` gives it. What refuses it has its way out, too."""
+    """Return the plan that :func:`make` builds for a request, with a remedy added to each refusal."""
     if (unknown := access.unknown_state(view, wanted.gone)) is not None:
         raise Refused(unknown.seen, why=unknown.why, todo=f"{unknown.todo}: {unknown.commands[0]}")
     plan = make(wanted, view, look)
     if not plan.refusals:
         return plan
     ways, mended = WaysOut(view, look), replace(wanted, mend=True)
-    # The plan that is asked for compares the files of its own newcomer, and another one may be refused.
+    # Suggest the requested plan, because it also compares the new node's files and a different plan may be refused.
     own = re.escape(word(wanted.spare or wanted.node))
     plain = re.compile(rf"(?<=ovnswap apply )(?:repair|readdress) {own}(?= compares)")
     whole = (lambda _: wanted.typed) if wanted.verb in ("add", "replace", "repair", "readdress") else r"\g<0>"
@@ -94,8 +99,11 @@ def _prefix_advice(prefix: str, advice: str) -> str:
 
 
 class WaysOut:
-    """Tries plans on one view of a cluster, none twice. ``begun``: a run has changed the lists in Kubernetes and is not
-    over, so that they are not put back."""
+    """Find remedies by building candidate plans for one cluster view. Each plan is built only once.
+
+    ``begun`` means that an unfinished run has changed NODE_IPS, the labels or the replicas. Remedies then avoid
+    reverting those changes.
+    """
 
     def __init__(self, view: ClusterView, look: Look, *, begun: bool = False) -> None:
         self._begun, self._seen = begun, view
@@ -108,15 +116,16 @@ class WaysOut:
         self._made: dict[Wanted, Plan | OvnswapError] = {}
 
     def told(self, check: Check) -> Check:
-        """``check`` with its way out, if it does not say by itself what only hands can do."""
+        """Return ``check`` with a remedy. Keep its own advice if that already describes a manual fix."""
         if not needs_way(check):
             return check
         found = self._way(check, set())
-        if not found.todo and self._begun:  # the run's lists only stay while something else helps
+        if not found.todo and self._begun:  # Revert the run's changes only if no other remedy exists.
             found = replace(found, todo=SET_LISTS if (typed := lists.typed(self._view, ())) else "", commands=typed)
         elif self._begun and has_tag(found.todo, Advice.ONLY_START_NODES):
             other = WaysOut(self._seen, self._look).told(check)
-            found = found if other.commands else other  # these would undo the run: the refusal of resume has them
+            # Omit commands that would undo the run. They are shown if resume is refused.
+            found = found if other.commands else other
         if found.todo and not (self._view.unknown and has_tag(found.todo, Advice.ONLY_WITH_ACCESS)):
             return replace(check, todo=found.todo, commands=found.commands)
         pods = {node.name: self._view.central_pod(node.name) for node in self._nodes(check)}
@@ -126,14 +135,16 @@ class WaysOut:
         return replace(check, todo=todo if found.todo else tag(todo, Advice.WAIT), commands=stuck)
 
     def _nodes(self, check: Check) -> list[Node]:
-        """The nodes that ``check`` is about: all members if it names none."""
+        """Return the nodes that ``check`` names, or by default all members and all listed or labeled nodes."""
         placed = (node.address for node in self._view.labelled())
         hosts = check.hosts or (*self._view.node_ips, *sorted(health.all_member_hosts(self._view)), *placed)
         return [node for host in dict.fromkeys(hosts) if (node := self._view.node_at(host)) is not None]
 
     def _way(self, check: Check, tried: set[Wanted]) -> Check:
-        """``check`` with what can be done about it: lists that are set right, machines that are started, or a plan that
-        is granted; without ``todo`` if there is nothing."""
+        """Return ``check`` with a remedy, or with an empty ``todo`` if none is found.
+
+        A remedy reconciles the Kubernetes configuration, starts nodes, or runs a plan that passes its checks.
+        """
         if check.id == "LAST-COPY":
             return self._with_last_copy(check)
         pod = find_tag(check.todo, UnresponsivePod)
@@ -145,13 +156,14 @@ class WaysOut:
             held = "a plan of ovnswap holds the rollout: ask who is at it; if nobody is"
             return replace(check, todo=f"{held}: ovnswap plan {rest.typed}", commands=())
         nodes = self._nodes(check)
-        dead = bool(check.hosts and nodes) and not any(node.ready for node in nodes)  # no list gives these their pods
+        # No configuration change can start pods on these nodes.
+        dead = bool(check.hosts and nodes) and not any(node.ready for node in nodes)
         if not dead and (typed := lists.typed(self._view, check.hosts, begun=self._begun)):
             for name in lists.may_double(self._view) if any("NODE_IPS" in line for line in typed) else ():
                 if self.grants(steered := Wanted("guarded", "add", name)):
                     return replace(check, todo=f"give it its place again: ovnswap plan {steered.typed}", commands=())
             return replace(check, todo=f"{SET_LISTS}{self._meant(check)}", commands=typed)
-        if asked := between.partly_told.found(self._view):  # no plan is granted on a part of the texts
+        if asked := between.partly_told.found(self._view):  # Every plan is refused while the input is incomplete.
             return replace(check, todo=asked[0].todo, commands=asked[0].commands)
         if check.todo:
             return check
@@ -182,7 +194,9 @@ class WaysOut:
         return check
 
     def _meant(self, check: Check) -> str:
-        """The plan for somebody who has changed the list on purpose."""
+        """Return advice with the plan that completes the change, in case the operator edited the configuration on
+        purpose.
+        """
         nodes = self._nodes(check) if len(check.hosts) == 1 else []
         for name, is_in in ((node.name, node.address in health.all_member_hosts(self._view)) for node in nodes):
             wanted = Wanted("guarded", "remove" if is_in else "add", name)
@@ -191,7 +205,10 @@ class WaysOut:
         return ""
 
     def _moved(self) -> str:
-        """What mends a database whose members have all got new addresses, so that none is left to let them in."""
+        """Return the advice to restore the old node addresses, or "" if it does not apply.
+
+        If the members' addresses have changed and a database has no leader, no server can admit the new addresses.
+        """
         view = self._view
         old = [host for host in view.node_ips if view.node_at(host) is None]
         new = [node.name for node in view.labelled() if node.address not in view.node_ips]
@@ -200,7 +217,7 @@ class WaysOut:
         return f"give {' and '.join(new)} the old address{'es' * (len(new) > 1)} again ({', '.join(old)})"
 
     def _granted(self, check: Check, tried: set[Wanted]) -> Check:
-        """The same for plans alone: one that is granted, or else the way out of what keeps the others from it."""
+        """Return ``check`` with the first candidate plan that is allowed, or else a remedy for what blocks them."""
         refused: list[Check] = []
         for wanted in list(self._candidates(check, tried)):
             if wanted in tried:
@@ -214,7 +231,7 @@ class WaysOut:
                 first = made.refusals[0]
                 is_open = first.id in OPEN and find_tag(first.todo, NeedsAccess) is None
                 refused.append(replace(first, todo="", commands=()) if is_open else first)
-            elif has_tag(made.todo, Advice.CHOOSE_COPY):  # only people know which copy counts
+            elif has_tag(made.todo, Advice.CHOOSE_COPY):  # Only the operator can choose the authoritative copy.
                 todo = f"{DOES[wanted.verb]} (ovnswap plan {wanted.typed}): {made.todo}"
                 refused.append(replace(check, todo=todo, commands=()))
             elif (needs_access := find_tag(made.todo, NeedsAccess)) is not None:
@@ -229,11 +246,15 @@ class WaysOut:
             if way.todo and not has_tag(way.todo, Advice.ONLY_START_NODES):
                 return way
             best = best if best.todo else way
-        return self._granted(check, tried) if refused and not best.todo else best  # now with --mend
+        # Retry, which now includes repairs with --mend.
+        return self._granted(check, tried) if refused and not best.todo else best
 
     def _candidates(self, check: Check, tried: set[Wanted]) -> Iterator[Wanted]:
-        """Plans that may help, the cheapest first. Only a member that does not answer is taken out. Where the search
-        has come back to a repair, two members are in each other's way: then one is repaired in spite of the other."""
+        """Yield the requests that may fix ``check``, least disruptive first.
+
+        Only members whose node is down or deleted are removed. If a repair was already tried, two unhealthy members
+        block each other, so the repair is offered again with ``--mend``.
+        """
         view = self._view
         hosts = check.hosts or tuple(sorted({*view.node_ips, *health.all_member_hosts(view)}))
         up = [node for host in hosts if (node := view.node_at(host)) is not None and node.ready]
@@ -257,12 +278,15 @@ class WaysOut:
             yield Wanted("guarded", "recover", "", gone=(*down, *gone))
 
     def rest_of_change(self) -> Wanted | None:
-        """The plan that finishes a change of which no run is on record, if it is granted. Plans change the agents'
-        OVN_DB_IPS last, so these tell who the members were."""
+        """Return the request that completes a change without a run record, or None if no such plan passes its checks.
+
+        Plans update OVN_DB_IPS of the DaemonSets last, so that variable shows the previous membership.
+        """
         view = self._view
         agents = (one.env.get("OVN_DB_IPS", "") for one in view.workloads if one.kind == "DaemonSet")
         before = {host for listed in agents for host in split_list(listed)}
-        # A plan begins with NODE_IPS only where that gets its newcomer: else somebody has edited the list.
+        # A plan changes NODE_IPS first only to add a node. If no node was added, assume that NODE_IPS was edited
+        # manually.
         now = [{*view.node_ips} if {*view.node_ips} - before else before, {node.address for node in view.labelled()}]
         now += [{*health.member_hosts(view, database)} for database in DATABASES]
         old, new = (
@@ -275,7 +299,7 @@ class WaysOut:
         return next((one for one in (wanted, replace(wanted, accept_stall=True)) if self.grants(one)), None)
 
     def grants(self, wanted: Wanted) -> bool:
-        """Whether the plan would be allowed now."""
+        """Return whether the plan for ``wanted`` can be built and passes its preflight checks."""
         made = self._plan(wanted)
         return isinstance(made, Plan) and not made.refusals
 
@@ -289,11 +313,11 @@ class WaysOut:
 
 
 SPARE = Node("spare", "192.0.2.1")
-"""Stands for a node that people have to choose, or to add (an address for documentation: RFC 5737)."""
+"""A placeholder for a node that the operator must choose or provision. It uses an RFC 5737 documentation address."""
 
 
 def spares(view: ClusterView) -> list[Node]:
-    """The nodes that could become members: those of the control plane, if there are any."""
+    """Return the nodes that could become members. If any of them are control plane nodes, return only those."""
     used = {*view.node_ips, *health.all_member_hosts(view), *(node.address for node in view.labelled())}
     free = [node for node in view.nodes if node.ready and node.address not in used and not placement.closed(view, node)]
     free = [node for node in free if view.central_pod(node.name) is None]

@@ -1,7 +1,8 @@
-"""Repair one member in place: its damaged, foreign or useless files go, its node and everything else stay.
+"""Repair one member in place by setting aside its damaged, foreign or unusable database files.
 
-Only the servers that need it are kicked, each by its own id; one pod restarts; the server joins again with a copy from
-the others. Kube-OVN's page "OVN DB backup and recovery" (partial nodes failure) does the same without looking.
+The plan kicks only the affected servers, by server ID, and restarts one pod. The servers then rejoin and receive a copy
+from the other members. The partial node failure procedure in Kube-OVN's "OVN DB backup and recovery" does the same
+without checks.
 """
 
 from __future__ import annotations
@@ -53,8 +54,11 @@ from harness.procedures.steps.repair import keeps_majority, others_in_order, run
 
 @dataclass(frozen=True, slots=True)
 class Ills:
-    """The databases whose server on the node starts ``anew``, and those that only have an old id too many
-    (``ghosts``)."""
+    """The databases that need repair on a node.
+
+    ``anew`` lists those whose server must rejoin with a new file. ``ghosts`` lists those that only have a stale server
+    ID for the node.
+    """
 
     anew: tuple[Database, ...]
     ghosts: tuple[Database, ...]
@@ -65,7 +69,7 @@ class Ills:
 
 
 def ills(view: ClusterView, node: Node) -> Ills:
-    """What is wrong with the member on ``node``, as far as the databases that have a leader tell."""
+    """Return the databases that need repair on ``node``. Databases without a leader are not evaluated."""
     led = [database for database in DATABASES if view.leader(database) is not None]
     anew = tuple(database for database in led if runs_well(view, database, node.address) is None)
     ghosts = tuple(db for db in led if db not in anew and stale_entries(view, db, node.address))
@@ -75,16 +79,21 @@ def ills(view: ClusterView, node: Node) -> Ills:
 def repair(
     view: ClusterView, name: str, look: Look = lambda _node: None, *, mend: bool = False, accept_stall: bool = False
 ) -> Plan:
-    """``mend``: other members may be out of order, too, as long as each step leaves a majority.
-    ``accept_stall``: ovn-central may be stopped, where the other database has no majority without this node.
+    """Return a plan that repairs the member on the node ``name``.
 
-    Raises :class:`NothingToDo` if both servers on ``name`` are well, :class:`BadInput` if it has no part in
-    ovn-central."""
+    Args:
+        mend: Whether other members may also be unhealthy, provided that every step keeps quorum.
+        accept_stall: Whether ovn-central may be stopped if the other database needs this node for quorum.
+
+    Raise :class:`NothingToDo` if both servers on the node are healthy. Raise :class:`BadInput` if the node does not
+    belong to ovn-central.
+    """
     node = lookup.node(view, name)
     found = ills(view, node)
     led = all(view.leader(database) is not None for database in DATABASES)
     monitor = view.workload(MONITOR)
-    if led and not found.all and monitor is not None and not monitor.replicas:  # a repair that was cut off
+    # An interrupted repair left the monitor scaled to 0.
+    if led and not found.all and monitor is not None and not monitor.replicas:
         left = (AwaitVoter(node.name, node.address), ScaleMonitor(monitor.saved.get(REPLICAS, 1)))
         order = f"both servers on {name} are well; {MONITOR} is stopped, and is started again"
         return Plan("guarded", "repair", None, lookup.target(node), left, order)
@@ -95,7 +104,7 @@ def repair(
     if is_outside and not lookup.is_member(view, node):
         raise BadInput(f"node {name} ({node.address}) is no ovn-central member", todo=f"ovnswap plan add {name}")
     files = look_around(view, look, node.name)
-    # Kicking a dead id is right even if other hosts have dead ids, too.
+    # A stale server ID can be kicked even if other hosts also have stale IDs.
     others = {host for db in DATABASES for host in health.doubled_hosts(view, db)} if not found.anew else set()
     down = tuple(sorted((_out_of_order(view, files) if mend else others) - {node.address}))
     stalled = tuple(
@@ -119,8 +128,11 @@ def repair(
 
 
 def kick_one_of_several(view: ClusterView, name: str, look: Look) -> Plan | None:
-    """The first half of a removal where several servers are dead, on machines that are down, so that no rollout can be
-    steered: ``name`` is only kicked. None where it is not so."""
+    """Return a plan that only kicks ``name``, as the first part of its removal, or None if that is not needed.
+
+    This applies if the node is down, and either another member is also down or the node has several server IDs. A
+    rollout cannot be controlled in that state.
+    """
     node, hosts = lookup.leaver(view, name), health.all_member_hosts(view)
     dead = {host for host in hosts if not ((at := view.node_at(host)) and at.ready)}
     dead -= {host for database in DATABASES for host in health.running_hosts(view, database)}
@@ -148,22 +160,24 @@ def _out_of_order(view: ClusterView, files: Files) -> set[str]:
 
 
 def is_needed(view: ClusterView, database: Database, node: Node) -> bool:
-    """Whether ``database`` has a majority with the server on ``node``, and none without."""
+    """Return whether ``database`` has quorum with the server on ``node``, but not without it."""
     members = health.member_hosts(view, database)
     others = health.running_hosts(view, database).intersection(members) - {node.address}
     return node.address in members and len(others) + 1 == majority(len(members))
 
 
 def _stalls(view: ClusterView, database: Database, node: Node, found: Ills) -> bool:
-    """Whether ``database`` needs no repair, and has no majority while the pod on ``node`` restarts."""
+    """Return whether ``database`` needs no repair but loses quorum while the pod on ``node`` restarts."""
     others = health.running_hosts(view, database).intersection(health.member_hosts(view, database))
-    first = next((host for host in view.node_ips if host != node.address), "")  # with no file it would found a cluster
-    is_kicked = not any(stale_entries(view, db, node.address) for db in found.all)  # a silent one may be down
+    # This host becomes the first in NODE_IPS. It must be running, or it might bootstrap a cluster for lack of a file.
+    first = next((host for host in view.node_ips if host != node.address), "")
+    # An unresponsive member may just be down.
+    is_kicked = not any(stale_entries(view, db, node.address) for db in found.all)
     return database not in found.all and is_kicked and is_needed(view, database, node) and first in others
 
 
 def _is_stall(check: Check, stalled: tuple[Database, ...]) -> bool:
-    """Whether ``check`` says no more than that one of the ``stalled`` databases lacks its majority for now."""
+    """Return whether ``check`` only reports the temporary quorum loss of one of the ``stalled`` databases."""
     about = check.id in ("LEADER", "majority-away", "leader-not-asked", "leader-alone")
     return about and check.databases in [(database.value,) for database in stalled]
 
@@ -183,18 +197,20 @@ def _steps(
         yield AwaitReturn(name, host, _names(silent))
     there = files[name].names if name in files else None
     yield from (Backup(database, name) for database in foreign if there is None or database.file in there)
-    # Clients write to a second cluster, and two leaders that see each other end their pods (Kube-OVN from v1.14.21 on):
-    # so its server is stopped first, where the label is known and places nothing else.
+    # Stop the server of a second cluster first. Clients write to it, and from Kube-OVN v1.14.21, two leaders that
+    # detect each other terminate their pods. This requires a known label that selects nodes only for ovn-central.
     if halts := bool(foreign) and _label_is_own(view) and not stalled:
         yield from (Unlabel(name, key), DeletePod(name, host), AwaitInOrder((host, *down)))
     yield from (Backup(db) for db in DATABASES if view.leader(db) is not None and db not in stalled)
     yield from (RemoveStale(database, name, host, down) for database in members)
-    if stalled:  # without a leader in sight, the first of NODE_IPS founds a cluster where it has no file
+    # Put this host last, because the first host in NODE_IPS bootstraps a cluster if it has no file and finds no leader.
+    if stalled:
         hosts = (*(one for one in view.node_ips if one != host), host)
         yield from (StopCentral((), ()), *listing(view, hosts))
     yield from ((SetOldAside if stalled else SetAside)(database, name, host, view.directory) for database in found.anew)
     is_placed = node in view.labelled()
-    if halts or (not is_placed and {*found.anew} - {*members}):  # a server that was kicked needs no pod before
+    # A server that was already kicked needs no pod until now.
+    if halts or (not is_placed and {*found.anew} - {*members}):
         yield Label(name, key, value)
     if stalled:
         yield Scale(CENTRAL, len(hosts))
@@ -218,14 +234,19 @@ def _label_is_own(view: ClusterView) -> bool:
 
 
 def listing(view: ClusterView, hosts: tuple[str, ...]) -> list[Step]:
-    """Gives ovn-central, which is stopped, these NODE_IPS: a paused Deployment would start pods with the old ones."""
+    """Return the steps that set NODE_IPS while ovn-central is stopped.
+
+    Also resume a paused Deployment, because it would start pods with the old value.
+    """
     resumed = [ResumeRollout(CENTRAL), SetMinReadySeconds(CENTRAL, 0)] if lookup.central(view).paused else []
     return [SetEnv("Deployment", CENTRAL, "NODE_IPS", hosts), *resumed]
 
 
 def _other_cluster(view: ClusterView, database: Database, node: Node) -> bool:
-    """Whether the server on ``node`` has founded a cluster of its own, belongs to such a one, or is a second leader:
-    clients may have written to it."""
+    """Return whether the server on ``node`` belongs to a different cluster or is a second leader.
+
+    In both cases, clients may have written to it.
+    """
     if node.name in dict(health.rivals(view, database)):
         return True
     status = dict(view.statuses(database)).get(node.name)
@@ -245,7 +266,9 @@ def _order(node: Node, found: Ills) -> str:
 
 
 def _unread(view: ClusterView, node: Node, found: Ills, files: Files) -> list[Database]:
-    """The databases that do not list ``node``, and of which nobody knows how far its copy goes."""
+    """Return the databases to repair that do not list ``node`` as a member and whose copy on ``node`` was not
+    inspected.
+    """
     if node.name in files and all(files[node.name].is_known(database) for database in found.anew):
         return []
     return [
@@ -266,7 +289,7 @@ def _notes(view: ClusterView, node: Node, found: Ills, files: Files) -> tuple[st
             "what Kubernetes knows"
         )
     if any(_other_cluster(view, db, node) for db in found.anew) and not _label_is_own(view):
-        notes.append(  # Kube-OVN's leader checker then compacts every 5 s (pkg/ovn_leader_checker/ovn.go)
+        notes.append(  # Kube-OVN's leader checker then compacts every 5 s (pkg/ovn_leader_checker/ovn.go).
             "its server runs until the restart. With ENABLE_COMPACT=true it may write its file again, and stay in "
             "the other cluster: then run this repair once more"
         )
@@ -282,10 +305,10 @@ def _notes(view: ClusterView, node: Node, found: Ills, files: Files) -> tuple[st
 
 
 def _checks(view: ClusterView, node: Node, found: Ills, files: Files, down: tuple[str, ...]) -> list[Check]:
-    """The others must be in order, but for the hosts ``down``, and able to do without this one for a while."""
+    """Check that the other members, except the hosts in ``down``, are healthy and keep quorum without ``node``."""
     own = {node.address, *down}
     checks = [check for check in plan_checks.raft(view, ignore=own) if not own.issuperset(check.hosts or ("",))]
-    for database in found.anew:  # the leader may be adding this very server, in vain
+    for database in found.anew:  # Ignore a leader that is only busy with a failing attempt to add this server.
         if others_in_order(view, database, node.address, down) is None:
             checks = [
                 one for one in checks if (one.id, one.verdict, one.databases) != ("LEADER", REFUSED, (database.value,))
@@ -294,7 +317,7 @@ def _checks(view: ClusterView, node: Node, found: Ills, files: Files, down: tupl
         seen = f"nobody has read the copy of {' and '.join(alone)} on {node.name}, and the cluster has one member"
         why = "an empty disk founds such a cluster, and then this copy has the data"
         checks.append(Check("LAST-COPY", REFUSED, seen, why, f"ovnswap apply repair {node.name} compares them first"))
-    # Q-STRICT, by servers and not by hosts: a ghost has the address of a server that lives.
+    # Evaluate Q-STRICT by server ID instead of by host, because a stale member shares its address with a live server.
     strict = []
     for database in found.all:
         stale = stale_entries(view, database, node.address)

@@ -1,4 +1,4 @@
-"""A request for a procedure, and the plan that is made for it."""
+"""Represent a request for a procedure, and build the plan for it."""
 
 from __future__ import annotations
 
@@ -31,11 +31,14 @@ from harness.util.quoting import word
 
 @dataclass(frozen=True, slots=True)
 class Wanted:
-    """A request: a procedure, a verb and its nodes. ``spare`` is the newcomer of ``replace``; ``at_once`` as in
-    :class:`harness.procedures.guarded.Options`.
+    """A request for a plan: the procedure, the verb and the nodes.
 
-    ``given`` is a fixed plan in place of the procedure: a runbook, or a plan of others. It is used as it is each time,
-    whatever the state of the cluster. ``saved`` is a plan of ours, which is used until the cluster has changed.
+    Attributes:
+        spare: The new node for ``replace``, or the database for ``restore``.
+        at_once: See :class:`harness.procedures.guarded.Options`.
+        given: A fixed plan, such as a runbook or a third-party plan, that replaces the procedure. Its steps are used
+            unchanged, regardless of the cluster's state.
+        saved: A plan saved by ovnswap, which is used until the cluster has changed.
     """
 
     procedure: str
@@ -47,16 +50,16 @@ class Wanted:
     at_once: int = 0
     gone: tuple[str, ...] = ()
     from_kubernetes: bool = False
-    """``remove`` goes on until Kubernetes has forgotten the node."""
+    """Whether ``remove`` also removes the node from Kubernetes."""
     mend: bool = False
-    """What others have left half done is put right, too."""
+    """Whether the plan also reconciles an earlier, incomplete change."""
     saved: Plan | None = None
     function: PythonProcedure | None = None
     """The code of a Python procedure. It is set only from the command line, and is never stored."""
 
     @property
     def words(self) -> str:
-        """For people: ``replace a with b``."""
+        """A human-readable description, such as ``replace a with b``."""
         return f"{self.verb} {self.node}" + (f" with {self.spare}" if self.spare else "")
 
     @property
@@ -90,21 +93,21 @@ class Wanted:
 
     @classmethod
     def of(cls, record: RunRecord) -> Wanted:
-        """What a run was asked for."""
+        """Return the request that is stored in a run record."""
         return cls(**{name: getattr(record, name) for name in _RECORDED})
 
     def recorded(self) -> dict[str, Any]:
-        """The same as fields of a :class:`RunRecord`."""
+        """Return the request as fields of a :class:`RunRecord`."""
         return {name: getattr(self, name) for name in _RECORDED}
 
     @classmethod
     def exactly(cls, plan: Plan) -> Wanted:
-        """A request for exactly ``plan``, which is not made anew."""
+        """Return a request that uses ``plan`` as it is, without regenerating it."""
         return replace(cls.like(plan), given=plan)
 
     @classmethod
     def like(cls, plan: Plan) -> Wanted:
-        """What was asked for when ``plan`` was made."""
+        """Reconstruct the request that produced ``plan``."""
         backup = next((step for step in plan.steps if isinstance(step, RestoreBackup)), None)
         if backup is not None:
             return cls(plan.procedure, plan.verb, backup.file, backup.database.value)

@@ -1,4 +1,4 @@
-"""Put a backup back: the file is checked first, and what is there now is backed up."""
+"""Plan the restore of a backup. The plan verifies the file and backs up the current database first."""
 
 from __future__ import annotations
 
@@ -17,9 +17,10 @@ from harness.procedures.steps import AwaitInOrder, Backup, CompareBackup, Restor
 
 
 def restore(view: ClusterView, file: str, database: str = "") -> Plan:
-    """``database`` is which one the operator means, "" for the one that is in the file.
+    """Return a plan that restores the backup in ``file``.
 
-    Raises :class:`BadInput` for a file that is none, is damaged, or is of the other database.
+    ``database`` is the database that the operator expects, or "" to use the one in the file. Raise :class:`BadInput` if
+    the file is not a backup, is damaged, or contains the other database.
     """
     found = read_backup(Path(file))
     if database and found.database is not Database(database):

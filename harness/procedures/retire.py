@@ -1,6 +1,7 @@
-"""Take a node out of ovn-central and then out of Kubernetes: Kube-OVN's page "Delete Work Node" after our removal.
+"""Remove a node from ovn-central, and then from Kubernetes as described in Kube-OVN's "Delete Work Node".
 
-The page is for workers. Done first to a member it leaves two databases with a member that is gone for good.
+That procedure is intended for worker nodes. Running it on a member first would leave both databases with a permanently
+lost member.
 """
 
 from __future__ import annotations
@@ -21,7 +22,10 @@ CONTROL_PLANE = ("node-role.kubernetes.io/control-plane", "node-role.kubernetes.
 
 
 def plan_retirement(view: ClusterView, name: str, options: Options) -> Plan:
-    """The removal of ``name``, and what is left of the rest. Raises :class:`NothingToDo` if there is no such node."""
+    """Return the remaining steps to remove ``name`` from ovn-central and from Kubernetes.
+
+    Raise :class:`NothingToDo` if the node does not exist.
+    """
     if not is_ip(name) and view.node(name) is None:
         todo = "if it was deleted while it was a member, name it by its address"
         raise NothingToDo(tag(f"there is no node {name}", ProblemKind.NODE_NOT_FOUND), todo=todo)

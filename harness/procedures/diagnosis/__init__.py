@@ -16,10 +16,10 @@ from harness.procedures.diagnosis.conditions import CATALOGUE, access
 
 
 def findings(view: ClusterView, files: Files | None = None) -> tuple[Check, ...]:
-    """Every condition that ``view`` shows, those that forbid a change first; empty if all is in order.
+    """Return all findings for ``view``, blocking findings first. The result is empty for a healthy cluster.
 
-    A finding whose way out is a plan has no advice yet: :func:`harness.procedures.remedies.diagnose` adds it. ``files``
-    are the database directories that were looked at, by node.
+    Findings that need a plan to fix them have no advice yet. :func:`harness.procedures.remedies.diagnose` adds it.
+    ``files`` contains the inspected database directories, by node.
     """
     if (unknown := access.unknown_state(view)) is not None:
         return (unknown,)  # The other conditions would treat the servers that were not queried as down.
@@ -29,8 +29,11 @@ def findings(view: ClusterView, files: Files | None = None) -> tuple[Check, ...]
 
 
 def forbidding(view: ClusterView, own: Iterable[str], files: Files | None = None) -> list[Finding]:
-    """The findings that forbid a change of the hosts ``own``, besides a plan's own checks. A finding that concerns only
-    these hosts is left out, because the change mends it. ``files`` as for :func:`findings`."""
+    """Return the findings that block a change to the hosts in ``own``, in addition to the plan's own checks.
+
+    A finding that concerns only these hosts is omitted because the change fixes it, unless it blocks all plans. For
+    ``files``, see :func:`findings`.
+    """
     mended = frozenset(own)
     found = [Finding(one, check) for one in CATALOGUE if not one.general for check in one.found(view, files)]
     refused = (one for one in found if one.check.verdict == REFUSED)

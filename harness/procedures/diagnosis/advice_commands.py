@@ -1,4 +1,4 @@
-"""The commands that findings print. They look up what the view does not know."""
+"""Build the commands that findings suggest. The commands look up any value that the view does not contain."""
 
 from __future__ import annotations
 
@@ -10,8 +10,10 @@ from harness.procedures.steps import command_lines as lines
 from harness.util.quoting import Expression, clean, only_on, word
 
 DIRECTORY_IN_POD = "/etc/ovn"
-"""Directory of the databases in ovn-central's container, which does not depend on the node's directory (Kube-OVN's
-chart: volume mount of ``host-config-ovn``)."""
+"""The database directory inside the ovn-central container, which is independent of the directory on the node.
+
+See the ``host-config-ovn`` volume mount in Kube-OVN's chart.
+"""
 
 
 def namespaced(view: ClusterView) -> str:
@@ -19,7 +21,7 @@ def namespaced(view: ClusterView) -> str:
 
 
 def pod_on(view: ClusterView, node: str) -> Expression:
-    """The name of the ovn-central pod on ``node``; a command that finds it where no pod is known."""
+    """Return the name of the ovn-central pod on ``node``, or a command substitution that finds it if it is unknown."""
     pod = view.central_pod(node)
     if pod is not None:
         return Expression(word(pod.name))
@@ -29,28 +31,30 @@ def pod_on(view: ClusterView, node: str) -> Expression:
 
 
 def in_pod(view: ClusterView, node: str, command: str) -> str:
-    """``command`` in the ovn-central container on ``node``."""
+    """Return a command that runs ``command`` in the ovn-central container on ``node``."""
     return lines.in_pod(view, pod_on(view, node), command)
 
 
 def ask(view: ClusterView, database: Database, node: str) -> str:
-    """A command that prints the status of the server on ``node``."""
+    """Return a command that prints the status of the server on ``node``."""
     return lines.status(view, pod_on(view, node), database)
 
 
 def save(view: ClusterView, database: Database, node: str) -> str:
-    """A command that copies the database's file out of the cluster, unchanged."""
+    """Return a command that copies the unmodified database file out of the cluster."""
     source = f"{pod_on(view, node)}:{DIRECTORY_IN_POD}/{database.file}"
     return f"kubectl cp {namespaced(view)} -c {CENTRAL} {source} {word(f'./{node}-{database.file}')}"
 
 
 def move_away(view: ClusterView, database: Database, node: str) -> tuple[str, ...]:
-    """Commands that rename the database file and the saved raft header on ``node``: in its pod if that runs, else on
-    the node."""
+    """Return commands that rename the database file and the saved Raft header on ``node``.
+
+    They run in the node's pod if it is running, and otherwise on the node itself.
+    """
     pod = view.central_pod(node)
     if pod is not None and pod.phase == "Running" and not pod.reason:
         command = in_pod(view, node, f"sh -c '{lines.set_aside(DIRECTORY_IN_POD, database)}'")
-        # a container whose server was kicked ends and starts again
+        # Retry, because the container of a kicked server crash-loops.
         return (f"until {command}; do sleep 1; done" if not pod.ready else command,)
     if view.knows(Fact.DIRECTORY):
         return _on_machine(view, database, node, lines.set_aside(word(view.directory), database))
@@ -58,38 +62,40 @@ def move_away(view: ClusterView, database: Database, node: str) -> tuple[str, ..
 
 
 def _on_machine(view: ClusterView, database: Database, node: str, command: str) -> tuple[str, str]:
-    """A line that names the machine, then ``command``, which does nothing on any other."""
+    """Return a comment that names the node, and ``command`` with a guard that disables it on other machines."""
     known = view.node(node)
     head = f"# {database}'s files, in a shell on {clean(node)} itself, not where kubectl runs:"
     return head, only_on(known.address if known is not None else node, command)
 
 
 def print_directory(view: ClusterView) -> str:
-    """A command that prints where the databases are on the nodes."""
+    """Return a command that prints the path of the database directory on the nodes."""
     path = '{.spec.template.spec.volumes[?(@.name=="host-config-ovn")].hostPath.path}'
     return f"kubectl get deployment {CENTRAL} {namespaced(view)} -o jsonpath='{path}'  # prints DIRECTORY"
 
 
 def log(view: ClusterView, node: str) -> str:
-    """A command that prints the end of the ovn-central log on ``node``; if the container has ended, that of its last
-    run."""
+    """Return a command that prints the end of the ovn-central log on ``node``.
+
+    If the pod has restarted and is not Ready, the command prints the log of the previous container.
+    """
     pod = view.central_pod(node)
     previous = " --previous" if pod is not None and pod.restarts and not pod.ready else ""
     return f"kubectl logs {namespaced(view)} {pod_on(view, node)} -c {CENTRAL} --tail=50{previous}"
 
 
 def server_log(view: ClusterView, database: Database, node: str) -> str:
-    """A command that prints the end of the database server's own log on ``node``."""
+    """Return a command that prints the end of the database server's log on ``node``."""
     return in_pod(view, node, f"tail -n 50 /var/log/ovn/ovsdb-server-{database}.log")
 
 
 def restart(view: ClusterView, node: str, kept: Sequence[Database] = ()) -> str:
-    """Delete the one pod on ``node``; its Deployment makes another. ``kept`` as for :func:`lines.restart`."""
+    """Return a command that restarts the pod on ``node`` by deleting it. For ``kept``, see :func:`lines.restart`."""
     return lines.restart(view, pod_on(view, node), kept)
 
 
 def until_it_votes(view: ClusterView, database: Database, host: str) -> str:
-    """A command to repeat until its status shows the server at ``host`` as a member that has caught up."""
+    """Return a status command to repeat until it shows the server at ``host`` as a caught-up member."""
     pair = view.leader(database)
     where = pair[0] if pair is not None else view.name_at(host)
     return f"{ask(view, database, where)}  # until Servers: lists {host} with the match_index of the others"

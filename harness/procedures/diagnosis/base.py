@@ -1,5 +1,7 @@
-"""The parts of a condition: one thing that can be wrong with a cluster, and how it is found; explanations.md
-says the rest."""
+"""Types for conditions and findings. A condition is a kind of cluster problem, with a function that detects it.
+
+``explanations.md`` describes each condition for users.
+"""
 
 from __future__ import annotations
 
@@ -12,20 +14,22 @@ from harness.cluster import ClusterView, NodeFiles
 from harness.cluster.preflight import REFUSED, WARN, Check
 
 Files = Mapping[str, NodeFiles]
-"""Content of the database directories by node, as far as they were looked at."""
+"""The contents of the inspected database directories, by node."""
 
 Seen = partial(Check, "", "")
-"""A finding: a :class:`Check` whose id and verdict are its condition's."""
+"""A constructor for a :class:`Check` that takes its ID and verdict from its condition."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Condition:
-    """One entry of the catalogue. ``forbids``: whether no plan is granted because of it.
+    """An entry in the catalogue of conditions.
 
-    ``find`` gives a :data:`Seen` for each place where the condition is seen. ``explains`` are
-    ids of more general findings that say the same of the same hosts and databases with less: they are left out where
-    this one is seen. ``general`` ones are among a plan's own checks (:mod:`.plan_checks`), which know what
-    the plan is about.
+    Attributes:
+        find: A function that yields a :data:`Seen` for each occurrence of the condition.
+        forbids: Whether the condition blocks plans.
+        explains: The IDs of less specific findings, which this one suppresses for the same hosts and databases.
+        general: Whether plans cover the condition in their own checks (:mod:`.plan_checks`), which take the plan's
+            target nodes into account.
     """
 
     id: str
@@ -35,26 +39,26 @@ class Condition:
     general: bool = False
 
     def found(self, view: ClusterView, files: Files | None = None) -> list[Check]:
-        """What :attr:`find` gives, with the condition's id, and refused if it forbids plans."""
+        """Run :attr:`find`, and give each result the condition's ID and verdict unless it has its own."""
         verdict = REFUSED if self.forbids else WARN
         found = self.find(view, files or {})
         return [replace(one, id=one.id or self.id, verdict=one.verdict or verdict) for one in found]
 
 
 def condition(name: str, **settings: Any) -> Callable[[Callable[[ClusterView, Files], Iterable[Check]]], Condition]:
-    """A decorator that makes the :class:`Condition` with this id of its ``find`` function."""
+    """Return a decorator that turns a ``find`` function into a :class:`Condition` with the ID ``name``."""
     return lambda find: Condition(id=name, find=find, **settings)
 
 
 @dataclass(frozen=True, slots=True)
 class Finding:
-    """A condition, and what was seen of it in one place."""
+    """One occurrence of a condition."""
 
     condition: Condition
     check: Check
 
     def explains(self, other: Check) -> bool:
-        """Whether this finding makes the more general check ``other`` needless: same hosts, same databases."""
+        """Return whether this finding makes the more general check ``other`` redundant for its hosts and databases."""
         if other is self.check or other.id not in self.condition.explains:
             return False
         hosts, databases = self.check.hosts, self.check.databases

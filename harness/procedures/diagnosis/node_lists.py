@@ -1,7 +1,7 @@
-"""Kubernetes' lists of ovn-central's nodes: NODE_IPS, OVN_DB_IPS, the label and the number of replicas.
+"""Reconcile the Kubernetes configuration with Raft: NODE_IPS, OVN_DB_IPS, the node label and the replica count.
 
-They change by mistake and by half a procedure, and raft's members hold the data: where both disagree, the lists are set
-right, and no member goes because of a list.
+These settings can drift through a mistake or an incomplete procedure. The Raft membership is authoritative because the
+members hold the data. The settings are therefore corrected, and a member is never removed to match them.
 """
 
 from __future__ import annotations
@@ -16,9 +16,11 @@ from harness.procedures.steps import DeletePod, Label, ResumeRollout, Scale, Set
 
 
 def wanted(view: ClusterView) -> tuple[str, ...]:
-    """The addresses that NODE_IPS should have: the members and labelled nodes that it lists, and the members whose node
-    is Ready. If a pod or a client has the same addresses, its order is taken: Kubernetes keeps pods whose template has
-    not changed."""
+    """Return the desired NODE_IPS: the members and labeled nodes that it already lists, plus members on Ready nodes.
+
+    If a pod or a client has the same set of addresses, use its order, because Kubernetes keeps pods whose template is
+    unchanged.
+    """
     if not health.all_member_hosts(view):
         return view.node_ips
     up = {node.address for node in view.nodes if node.ready}
@@ -31,12 +33,14 @@ def wanted(view: ClusterView) -> tuple[str, ...]:
 
 
 def changes(view: ClusterView) -> Iterator[tuple[Step, frozenset[str]]]:
-    """The steps that set the lists right, each with the hosts that it is about; none if the lists are right or
-    unknown."""
+    """Yield the steps that reconcile the configuration, each with the hosts that it concerns.
+
+    Yield nothing if the configuration is consistent or unknown.
+    """
     central, hosts, (key, value) = view.workload(CENTRAL), frozenset(wanted(view)), view.label
     if central is None or not hosts or not view.knows(Fact.NODE_IPS):
         return
-    # A node may have a member under another address, or one that nobody has told of: then nothing is taken away.
+    # A node may have a member under another address, or the members may be unknown. In these cases, remove nothing.
     members = health.all_member_hosts(view)
     unsure = not members or any(view.node_at(host) is None for host in hosts | members)
     podless = frozenset(host for host in hosts if view.central_pod(view.name_at(host)) is None)
@@ -48,15 +52,17 @@ def changes(view: ClusterView) -> Iterator[tuple[Step, frozenset[str]]]:
             yield Unlabel(node.name, key), frozenset({node.address})
         is_stray = (podless and not unsure) or (members and not is_placed)
         if is_stray and not is_member and pod is not None and pod.active and not pod.ready:
-            yield DeletePod(node.name, node.address), podless | {node.address}  # another one takes its place
+            yield DeletePod(node.name, node.address), podless | {node.address}  # The Deployment creates a replacement.
     if central.replicas < len(hosts) or (central.replicas > len(hosts) and not unsure):
         yield Scale(CENTRAL, len(hosts)), podless
-    # Last, as it restarts pods: Kubernetes waits with that until the others are there.
+    # Set NODE_IPS after the labels and replicas, because it restarts pods. The rollout waits until the other pods
+    # exist.
     if differ := hosts.symmetric_difference(view.node_ips):
         yield SetEnv("Deployment", CENTRAL, "NODE_IPS", wanted(view)), differ
     if central.paused:
         yield ResumeRollout(CENTRAL), frozenset()
-    # A pod ends at once if its NODE_IPS lacks its own address, and no rollout replaces it while no pod is Ready.
+    # A pod exits immediately if its NODE_IPS lacks its own address, and a rollout cannot replace it while no pod is
+    # Ready.
     given_to = {pod.address: split_list(pod.env.get("NODE_IPS", "")) for pod in view.pods_of(CENTRAL) if pod.active}
     stuck = frozenset(host for host in hosts if given_to.get(host) and host not in given_to[host])
     down = [view.leader(db) is None and len(health.running_hosts(view, db)) < majority(len(hosts)) for db in DATABASES]
@@ -69,8 +75,11 @@ def changes(view: ClusterView) -> Iterator[tuple[Step, frozenset[str]]]:
 
 
 def may_double(view: ClusterView) -> list[str]:
-    """The nodes of silent members, if a rollout that nobody steers could cost the majority: a member that has lost its
-    file comes back with a second id, and Kubernetes restarts the next one as if the dead id did not count."""
+    """Return the nodes of unresponsive members if an uncontrolled rollout could lose quorum, or else an empty list.
+
+    A member that has lost its file rejoins with a second server ID. Kubernetes then restarts the next member, although
+    the stale ID still counts toward the cluster size.
+    """
     for database in DATABASES:
         hosts, running = health.member_hosts(view, database), health.running_hosts(view, database)
         silent = [node.name for node in view.nodes if node.ready and node.address in {*hosts} - running]
@@ -80,14 +89,17 @@ def may_double(view: ClusterView) -> list[str]:
 
 
 def is_held(view: ClusterView) -> bool:
-    """Whether a plan of ours steers ovn-central's rollout, or has left it half-way."""
+    """Return whether an ovnswap plan controls the rollout of ovn-central or has left it incomplete."""
     central, templates = view.workload(CENTRAL), {pod.template for pod in view.pods_of(CENTRAL) if pod.active}
     return central is not None and central.min_ready_seconds == BRAKE and (central.paused or len(templates) > 1)
 
 
 def typed(view: ClusterView, about: Iterable[str], *, begun: bool = False) -> tuple[str, ...]:
-    """The commands that set all lists right; none if no list is wrong for one of the hosts ``about`` (empty: any host).
-    ``begun``: an unfinished run has set the lists, so a listed member only gets its pod or label back."""
+    """Return the commands that reconcile the configuration.
+
+    Return no commands if ``about`` is not empty and none of its hosts is affected. ``begun`` means that an unfinished
+    run has changed the configuration. In that case, only restore the pods and labels of listed members.
+    """
     found = list(changes(view))
     if begun and not any(isinstance(step, StopCentral) for step, _ in found):
         podless = {host for host in view.node_ips if view.central_pod(view.name_at(host)) is None}
@@ -96,10 +108,11 @@ def typed(view: ClusterView, about: Iterable[str], *, begun: bool = False) -> tu
         found = [(step, hosts) for step, hosts in found if isinstance(step, Label | Scale) and hosts & staying]
     led = (health.member_hosts(view, database) for database in DATABASES if view.leader(database) is not None)
     if any(len(hosts) > len({*hosts}) <= majority(len(hosts)) for hosts in led):
-        # Kubernetes does not know that a dead id counts for the majority, and would restart a member that is needed.
+        # Kubernetes is unaware that a stale ID counts toward the cluster size, and would restart a member that quorum
+        # needs.
         found = [(step, hosts) for step, hosts in found if not isinstance(step, SetEnv | ResumeRollout)]
-    # A pod may be Ready whose servers are no members, or have ended: its probe has yet to fail. Then nothing may end a
-    # pod, because Kubernetes would take a member that is needed.
+    # A pod can be Ready although its servers have stopped or are not members, because its probe has not failed yet.
+    # Avoid any step that deletes a pod then, because Kubernetes would pick a member that quorum needs.
     running = health.all_member_hosts(view) & {host for db in DATABASES for host in health.running_hosts(view, db)}
     asked = {report.node for report in view.reports}
     if any(
@@ -110,5 +123,6 @@ def typed(view: ClusterView, about: Iterable[str], *, begun: bool = False) -> tu
     if (about := frozenset(about)) and all(about.isdisjoint(hosts) for _, hosts in found):
         return ()
     lines = [(step, command) for step, _ in found for command in step.commands(view)]
-    other = [node.name for node in view.nodes if view.label[0] in node.labels]  # with another value
+    # These nodes may have the label with a different value.
+    other = [node.name for node in view.nodes if view.label[0] in node.labels]
     return tuple(f"{line}{' --overwrite' * (isinstance(step, Label) and step.node in other)}" for step, line in lines)

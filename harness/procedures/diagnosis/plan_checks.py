@@ -1,5 +1,7 @@
-"""Named checks before a procedure runs, each with a verdict and a reason. A check has advice if only a person can mend
-it; for the others :mod:`harness.procedures.remedies` finds a plan."""
+"""Preflight checks for plans, each with an ID, a verdict and a reason.
+
+A check includes advice only if the fix is manual. For the others, :mod:`harness.procedures.remedies` finds a plan.
+"""
 
 from __future__ import annotations
 
@@ -17,7 +19,10 @@ from harness.util.tagged_text import has_tag, tag
 
 
 def quorum(view: ClusterView, leavers: Iterable[str]) -> list[Check]:
-    """Q-STRICT: the configuration without ``leavers`` must have a live majority, which OVSDB does not check itself."""
+    """Check that each database keeps quorum after removing each host in ``leavers`` (Q-STRICT).
+
+    OVSDB does not check this itself.
+    """
     checks = []
     for database in DATABASES:
         for host in leavers:
@@ -32,7 +37,7 @@ def quorum(view: ClusterView, leavers: Iterable[str]) -> list[Check]:
 
 
 def raft(view: ClusterView, ignore: Iterable[str] = ()) -> list[Check]:
-    """LEADER, GHOST, ALIVE: both databases in order on every member except the hosts in ``ignore``."""
+    """Check that both databases are healthy on every member that is not in ``ignore`` (LEADER, GHOST, ALIVE)."""
     skipped = frozenset(ignore)
     checks = []
     for database in DATABASES:
@@ -58,7 +63,7 @@ def _disorder(name: str, seen: str, hosts: tuple[str, ...], database: str, todo:
 
 
 def _leader_todo(view: ClusterView, database: Database) -> str:
-    """What to do about a leader that is not ready for a change; "" without a leader."""
+    """Return advice for a leader that is not ready for a membership change, or "" if there is no leader."""
     pair = view.leader(database)
     if pair is None:
         return ""
@@ -71,7 +76,7 @@ def _leader_todo(view: ClusterView, database: Database) -> str:
 
 
 def _silent(view: ClusterView, database: Database, ignore: frozenset[str]) -> Iterator[Check]:
-    """ALIVE for each member that is not a caught-up voter, and for each server of another cluster."""
+    """Yield an ALIVE refusal for each member that is not a caught-up voter, and each server of another cluster."""
     leader = view.leader(database)
     assert leader is not None, "raft() has looked"
     for problem in health.foreign_problems(view, database, ignore):
@@ -85,18 +90,26 @@ def _silent(view: ClusterView, database: Database, ignore: frozenset[str]) -> It
 
 
 VAIN_ELECTIONS = 10
-"""Terms that a server may be ahead of the leader while it only starts: a leader that heard of a higher term would step
-down."""
+"""The number of terms by which a starting server may be ahead of the leader.
+
+A larger gap indicates a partition, because a leader steps down when it learns of a higher term.
+"""
 
 
 SILENT_MS = 90_000
-"""Milliseconds in which a silent member may only be restarting, or Kubernetes may not know yet that its machine is down
-(40 seconds: kube-controller-manager's node-monitor-grace-period)."""
+"""The time, in milliseconds, during which an unresponsive member may just be restarting.
+
+Kubernetes may also not have noticed yet that its node is down, which takes 40 seconds (kube-controller-manager's
+node-monitor-grace-period).
+"""
 
 
 def awaited(view: ClusterView, database: Database, host: str) -> str:
-    """Advice for the member at ``host``, which is not caught up: to wait, or to mend its connection; "" if it does not
-    run. A server that answers is never to be replaced."""
+    """Return manual advice for the lagging or unresponsive member at ``host``, or "" if there is none.
+
+    The advice is to wait, to fix its connection or disk, or to restart its pod. A server that responds should never be
+    replaced.
+    """
     own = (s for _, s in view.statuses(database) if not health.is_foreign(view, database, s))
     answer = next((status for status in own if host_of(status.address) == host), None)
     node = view.node_at(host)
@@ -106,7 +119,7 @@ def awaited(view: ClusterView, database: Database, host: str) -> str:
     if answer is None and any(
         hosts and host not in hosts for hosts in (health.member_hosts(view, db) for db in DATABASES)
     ):
-        return ""  # a pod that is out of one database fails its health check again and again
+        return ""  # A pod that is missing from one database keeps failing its health check.
     if answer is None and node is not None and _is_fresh(view, node):
         ready = f"wait until it is Ready (kubectl get pod -n {view.namespace} -w), then look again"
         return f"its pod has just been replaced: {ready}"
@@ -115,7 +128,7 @@ def awaited(view: ClusterView, database: Database, host: str) -> str:
         heard = min((entry.last_msg_ms for entry in entries if entry.last_msg_ms is not None), default=SILENT_MS)
         pod = view.central_pod(node.name) if node is not None else None
         if heard < SILENT_MS and pod is not None and not pod.ready and pod.restarts > 2:
-            return ""  # it falls silent again and again
+            return ""  # The pod is crash-looping.
         if heard < SILENT_MS:
             return "wait a minute, then look again: it has only just fallen silent"
         runs = pod is not None and pod.phase == "Running" and not pod.reason
@@ -123,7 +136,7 @@ def awaited(view: ClusterView, database: Database, host: str) -> str:
         preamble = f"its pod runs: {reach}; if they do, and it stays silent,"
         return tag(f"{preamble} restart that pod", UnresponsivePod(preamble)) if runs else ""
     if leader is not None and answer.server_id[:4] not in [entry.sid4 for entry in leader[1].servers]:
-        return ""  # another server has taken its place
+        return ""  # Another server has replaced this one.
     elections = answer.term - leader[1].term if leader is not None and not answer.has_leader else 0
     reach = f"see that the others reach {host} on port {database.raft_port}, and it them"
     if elections > VAIN_ELECTIONS:
@@ -134,7 +147,7 @@ def awaited(view: ClusterView, database: Database, host: str) -> str:
 
 
 def drift(view: ClusterView) -> list[Check]:
-    """DRIFT: NODE_IPS, OVN_DB_IPS, labels and raft addresses must agree."""
+    """Check that NODE_IPS, OVN_DB_IPS, the labels, the replica count and the Raft members agree (DRIFT)."""
     central = view.workload(CENTRAL)
     if central is None:
         return [
@@ -164,7 +177,7 @@ def drift(view: ClusterView) -> list[Check]:
 
 
 def halfway(view: ClusterView, own: Iterable[str]) -> list[Check]:
-    """HALFWAY: no other node is half in or half out: raft and NODE_IPS agree on every host but the plan's ``own``."""
+    """Check that Raft and NODE_IPS agree on every host except those in ``own``, which the plan changes (HALFWAY)."""
     listed = set(view.node_ips)
     configured = health.all_member_hosts(view)
     checks = []
@@ -180,18 +193,19 @@ def _names(hosts: set[str]) -> str:
 
 
 def pods(view: ClusterView, ignore: Iterable[str] = (), leaver: str = "") -> list[Check]:
-    """PODS: every ovn-central pod Ready, so that a rollout can be steered; except for pods on nodes in ``ignore``.
+    """Check that every ovn-central pod is Ready, so that a rollout can be controlled (PODS).
 
-    Where the dead ``leaver`` was drained, or its Node deleted, its pod has a replacement that finds no node until the
-    plan has run.
+    Pods on the nodes in ``ignore`` are exempt. ``leaver`` names an old node that is down. If it was drained or its Node
+    was deleted, its replacement pod is also exempt, because that pod cannot be scheduled until the plan has run.
     """
     skipped = frozenset(ignore)
     central = view.workload(CENTRAL)
-    homeless = central is not None and central.replicas > len(view.labelled())  # an interrupted run leaves that
+    # An interrupted run can leave an extra replica.
+    homeless = central is not None and central.replicas > len(view.labelled())
     homeless |= bool(leaver) and not any(p.active and p.node == leaver for p in view.pods_of(CENTRAL))
     here = [p for p in view.pods_of(CENTRAL) if p.active and p.node not in skipped]
     waiting = [pod.name for pod in here if pod.node is None and pod.phase == "Pending"]
-    # For each member that has lost its node and its pod, a replacement waits for a node until the member is replaced.
+    # Each member that has lost its node and its pod leaves one pod Pending until the member is replaced.
     gone = {host for host in health.all_member_hosts(view) if (node := view.node_at(host)) is None or not node.ready}
     gone -= {pod.address for pod in view.pods_of(CENTRAL) if pod.active}
     placeless = waiting if homeless else waiting[: len(gone)]
@@ -210,10 +224,11 @@ def pods(view: ClusterView, ignore: Iterable[str] = (), leaver: str = "") -> lis
 
 
 def rollout(view: ClusterView, after: tuple[str, ...]) -> list[Check]:
-    """ROLLOUT: no other rollout is under way where a leaver's pod has to be the last that is replaced. ``after`` are
-    the addresses that the procedure ends with: where they are wanted already, the rollout is its own.
+    """Check that no other rollout is in progress, because the old node's pod must be replaced last (ROLLOUT).
 
-    Of several old ReplicaSets the oldest shrinks first, whatever a pod's deletion cost (Kubernetes:
+    ``after`` is the final value of NODE_IPS. If the Deployment already has it, the rollout belongs to this procedure.
+
+    With several old ReplicaSets, the oldest shrinks first regardless of pod deletion costs (Kubernetes:
     ``scaleDownOldReplicaSetsForRollingUpdate``).
     """
     central = view.workload(CENTRAL)
@@ -221,7 +236,7 @@ def rollout(view: ClusterView, after: tuple[str, ...]) -> list[Check]:
     if central is None or view.node_ips == after or len({pod.template for pod in pods}) < 2:
         return []
     if central.paused and len({pod.env.get("NODE_IPS") for pod in pods}) > 1:
-        return []  # left by an interrupted run, and resumed step by step
+        return []  # An interrupted run left this state, and the plan continues it one pod at a time.
     at = f"deployment/{CENTRAL} -n {view.namespace}"
     resume = f"kubectl rollout resume {at}; " if central.paused else ""
     seen, why = f"another rollout of {CENTRAL} is under way", "the leaver's pod could not be kept for last"
@@ -229,8 +244,10 @@ def rollout(view: ClusterView, after: tuple[str, ...]) -> list[Check]:
 
 
 def starting(view: ClusterView, after: tuple[str, ...], leaver: Node) -> list[Check]:
-    """ROLLOUT: a leaver that seems dead may have a pod that was just replaced, as by a rollout; it would be kicked
-    although it is only starting. Not asked once it was kicked. ``after`` as for :func:`rollout`."""
+    """Refuse to kick an old node that appears dead only because its pod was just replaced and is starting (ROLLOUT).
+
+    The check is skipped once the node has been kicked from a database. For ``after``, see :func:`rollout`.
+    """
     if any(leaver.address not in health.member_hosts(view, database) for database in DATABASES):
         return []
     if view.node_ips == after or not leaver.ready or leaver not in view.labelled() or not _is_fresh(view, leaver):
@@ -241,14 +258,14 @@ def starting(view: ClusterView, after: tuple[str, ...], leaver: Node) -> list[Ch
 
 
 START_TIME = 600.0
-"""Seconds that a pod may take until it is Ready: a Deployment's own deadline (progressDeadlineSeconds)."""
+"""The seconds that a pod may take to become Ready. This is a Deployment's default progressDeadlineSeconds."""
 
 
 def _is_fresh(view: ClusterView, node: Node) -> bool:
-    """Whether the pod on ``node`` is being replaced, or is young and has not been Ready yet."""
+    """Return whether the pod on ``node`` is being replaced, or was created recently and has not become Ready yet."""
     pod = view.central_pod(node.name)
     waiting = [other for other in view.pods_of(CENTRAL) if other.active and other.node is None]
-    if pod is None or pod.terminating:  # that of a dead node stays, and its replacement waits
+    if pod is None or pod.terminating:  # On a dead node, the pod stays Terminating while its replacement is Pending.
         return any(_is_young(view, other) for other in waiting) or (pod is not None and not waiting)
     return not (pod.ready or pod.restarts) and _is_young(view, pod)
 
@@ -258,7 +275,10 @@ def _is_young(view: ClusterView, pod: Pod) -> bool:
 
 
 def newcomer(view: ClusterView, node: Node, directory_files: tuple[str, ...] | None) -> list[Check]:
-    """FIRST, FILES, NODE, MEMBER: the node may come in. ``directory_files`` None: its directory was not looked at."""
+    """Check that ``node`` can join (NODE, MEMBER, LEFT, FILES).
+
+    ``directory_files`` is None if its database directory was not inspected.
+    """
     checks = []
     if not node.ready:
         seen, why = f"node {node.name} is not Ready", "its server could not join"
@@ -269,7 +289,7 @@ def newcomer(view: ClusterView, node: Node, directory_files: tuple[str, ...] | N
     elif node.unschedulable:
         why = "ovn-central tolerates that and goes there all the same; a reboot may be under way"
         checks.append(Check("NODE", WARN, f"node {node.name} is cordoned", why, f"kubectl uncordon {node.name}"))
-    pod = view.central_pod(node.name)  # does not start where NODE_IPS lacks its address; the plan restarts it
+    pod = view.central_pod(node.name)  # A pod cannot start if its NODE_IPS lacks its address, but the plan restarts it.
     barred = pod is not None and node.address not in split_list(pod.env.get("NODE_IPS", ""))
     will_return = barred or node.address in nb_leader.blocked_hosts(view)
     for database in DATABASES:
@@ -296,11 +316,13 @@ def is_joining_member_restarting(view: ClusterView, node: Node) -> bool:
 
 
 def _outcast(view: ClusterView, node: Node) -> Check | None:
-    """LEFT: a newcomer that was a member once, and whose servers have left the cluster or do not run however often they
-    start: it was kicked, and its files say so."""
+    """Return a LEFT refusal if the new node is a former member whose files record that it was kicked.
+
+    Its servers then report that they have left the cluster, or keep failing to start.
+    """
     pod = view.central_pod(node.name)
     if pod is None or not pod.active or not view.knows(Fact.NODE_IPS):
-        return None  # without NODE_IPS it is not known whether it was a member: its address may be new
+        return None  # Without NODE_IPS, it is unknown whether the node was a member, because its address may be new.
     if node.address not in split_list(pod.env.get("NODE_IPS", "")) or pod in nb_leader.blocked_pods(view):
         return None
     away = [db for db in DATABASES if node.address not in health.member_hosts(view, db)]
@@ -318,9 +340,10 @@ def _outcast(view: ClusterView, node: Node) -> Check | None:
 
 
 def first_address(view: ClusterView, wanted: tuple[str, ...]) -> list[Check]:
-    """FIRST: the first address of NODE_IPS alone may bootstrap a cluster; it must be one that holds the data.
+    """Check that the first address in ``wanted`` is a member of both databases (FIRST).
 
-    Being listed proves nothing: it must be a member of both databases.
+    Only the first address in NODE_IPS may bootstrap a cluster, so it must hold the data. Being listed does not prove
+    that.
     """
     members = [health.member_hosts(view, database) for database in DATABASES]
     if wanted and any(hosts and wanted[0] not in hosts for hosts in members):
@@ -331,7 +354,7 @@ def first_address(view: ClusterView, wanted: tuple[str, ...]) -> list[Check]:
 
 
 def version(view: ClusterView, kick_first: bool) -> list[Check]:
-    """VERSION: releases whose leader deletes its own database after a kick."""
+    """Check for Kube-OVN releases in which the leader deletes its own database after a kick (VERSION)."""
     release = view.versions.kube_ovn
     if not release:
         why = f"{', '.join(INTEGRITY_CHECK_RELEASES)} delete a database after a kick"
@@ -344,7 +367,7 @@ def version(view: ClusterView, kick_first: bool) -> list[Check]:
 
 
 def restarts(view: ClusterView, members_after: int, accept_stall: bool) -> list[Check]:
-    """Q-ROLL: restarting the pods of a two-member cluster one by one stops writes at each of them."""
+    """Check that a rolling restart keeps quorum (Q-ROLL). With fewer than three members, each restart stalls writes."""
     if members_after >= 3:
         return [Check("Q-ROLL", OK, f"each restart leaves {members_after - 1} of {members_after} members")]
     seen = f"NODE_IPS can only be changed by restarting each pod of a {members_after}-member cluster"

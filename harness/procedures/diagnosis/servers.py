@@ -1,4 +1,4 @@
-"""The configured servers of one database, each with everything that is known of it."""
+"""Collect everything that is known about each configured server of a database."""
 
 from __future__ import annotations
 
@@ -9,19 +9,22 @@ from harness.cluster.addresses import host_of
 from harness.cluster.health import majority
 
 GONE_MS = 60_000
-"""Milliseconds without a message after which a server counts as down: longer than an election and a restart."""
+"""The milliseconds without a message after which a server counts as down. This exceeds an election and a restart."""
 
 LOST_MS = 86_400_000
-"""Milliseconds (a day) after which a silent server is not expected to come back by itself."""
+"""The milliseconds (one day) after which an unresponsive server is not expected to recover by itself."""
 
 
 @dataclass(frozen=True, slots=True)
 class Server:
-    """One line of the configuration that counts, and what is known of the server behind it.
+    """An entry of the authoritative Raft configuration, with the known state of its server.
 
-    ``status`` is its own word, ``report`` the answer of the server that was asked at its node (None: none was).
-    ``heard_ms`` is how long ago another member heard from it, None if nobody says; ``connected`` whether one has a
-    connection to it. ``replaced``: another server runs at its address, with files of its own, so its own are gone.
+    Attributes:
+        report: The result of querying the server's node, or None if it was not queried.
+        status: The status that this server reported about itself, if any.
+        heard_ms: The time since another member last heard from it, or None if no member reports that.
+        connected: Whether another member has a connection to it.
+        replaced: Whether a different server runs at its address, which means that its own files are lost.
     """
 
     database: Database
@@ -38,16 +41,16 @@ class Server:
 
     @property
     def takes_part(self) -> bool:
-        """Whether the server answers, with or without a leader."""
+        """Whether the server responds as a member, with or without a leader."""
         return self.status is not None and (self.status.is_member or "disconnected" in self.status.status)
 
     @property
     def runs(self) -> bool:
-        """Whether it answers, or another member has a connection to it."""
+        """Whether the server responds or another member has a connection to it."""
         return self.takes_part or self.connected
 
     def is_down(self, view: ClusterView) -> bool:
-        """Whether there is evidence that the server does not run. Not having been asked is no evidence."""
+        """Return whether there is evidence that the server is down. Not having been queried is not evidence."""
         if self.runs:
             return False
         if self.is_lost(view) or (self.heard_ms or 0) >= GONE_MS:
@@ -56,7 +59,7 @@ class Server:
         return self.report is not None or without_pod or (self.node is not None and not self.node.ready)
 
     def is_lost(self, view: ClusterView) -> bool:
-        """Whether it is unlikely to come back: its node was deleted, or it has been silent for a day."""
+        """Return whether the server is unlikely to return: it was replaced, lost its Node, or was down for a day."""
         if self.runs:
             return False
         deleted = self.node is None and view.knows(Fact.NODES)
@@ -64,18 +67,18 @@ class Server:
 
 
 def pods_are_listed(view: ClusterView) -> bool:
-    """Whether ovn-central's pods are known, so that a node without one has none. A text may have statuses alone."""
+    """Return whether the input lists the ovn-central pods. Pasted output may contain only server statuses."""
     return any(pod.node for pod in view.pods_of(CENTRAL))
 
 
 def is_untold(view: ClusterView, database: Database) -> bool:
-    """Whether the texts say nothing of ``database``, though they tell of the other one or of the pods."""
+    """Return whether the input lacks ``database`` although it covers the other database or the pods."""
     told = bool(view.reports) or (bool(view.unknown) and pods_are_listed(view))
     return told and not any(report.database is database for report in view.reports)
 
 
 def configured(view: ClusterView, database: Database) -> tuple[Server, ...]:
-    """Every server of the configuration that counts (:func:`health.members`), in its order."""
+    """Return the servers of the authoritative configuration (:func:`health.members`), in order."""
     own = [status for _, status in view.statuses(database) if not health.is_foreign(view, database, status)]
     return tuple(_server(view, database, entry, own) for entry in health.members(view, database))
 
@@ -109,7 +112,7 @@ def _server(view: ClusterView, database: Database, entry: ServerEntry, own: list
 
 
 def host_told_by(view: ClusterView, report: Report) -> str:
-    """The host of the server that ``report`` is about; the name of its node if nobody knows its address."""
+    """Return the host of the server in ``report``, or the name of its node if the address is unknown."""
     if report.status is not None:
         return host_of(report.status.address)
     node = view.node(report.node)
@@ -117,12 +120,12 @@ def host_told_by(view: ClusterView, report: Report) -> str:
 
 
 def needed(servers: tuple[Server, ...]) -> int:
-    """How many of ``servers`` are a majority."""
+    """Return the quorum size for ``servers``."""
     return majority(len(servers)) if servers else 1
 
 
 def ago(milliseconds: int) -> str:
-    """A time span in the largest unit that fits: ``266 ms``, ``41 s``, ``3 h``, ``113 days``."""
+    """Format a duration in the largest unit that fits twice: ``266 ms``, ``41 s``, ``3 h``, ``113 days``."""
     for unit, size in (("days", 86_400_000), ("h", 3_600_000), ("min", 60_000), ("s", 1000)):
         if milliseconds >= 2 * size:
             return f"{milliseconds // size} {unit}"
@@ -130,7 +133,7 @@ def ago(milliseconds: int) -> str:
 
 
 def unheard(server: Server) -> str:
-    """How the others know that the server is silent, as part of a sentence."""
+    """Return a phrase that describes the evidence that the server is unresponsive."""
     if server.replaced:
         return f"{server.name}: another server runs there, with files of its own"
     if server.heard_ms is None:

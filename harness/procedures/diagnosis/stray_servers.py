@@ -1,5 +1,8 @@
-"""Servers that are no members: servers that join a database, members without a node and nodes that run ovn-central for
-nothing, servers that were kicked, and servers of another cluster."""
+"""Find servers and nodes that do not match the Raft membership.
+
+These include joining servers, members without a node, nodes that run ovn-central without being members, kicked servers,
+and servers of another cluster.
+"""
 
 from __future__ import annotations
 
@@ -16,7 +19,11 @@ from harness.util.quoting import word
 
 @dataclass(frozen=True, slots=True)
 class Joiner:
-    """``phase``: what the leader says about it, "" if it does not know it; ``status``: its own answer."""
+    """A server that is joining a database.
+
+    ``phase`` is its progress according to the leader, or "" if the leader does not know it. ``status`` is its own
+    report.
+    """
 
     host: str
     node: str
@@ -26,7 +33,7 @@ class Joiner:
 
 
 def joiners(view: ClusterView, database: Database) -> tuple[Joiner, ...]:
-    """Servers that the leader is adding, and servers that say that they are joining."""
+    """Return the servers that the leader is adding, and those that report that they are joining."""
     found: dict[str, Joiner] = {}
     pair = view.leader(database)
     own = {
@@ -44,7 +51,7 @@ def joiners(view: ClusterView, database: Database) -> tuple[Joiner, ...]:
 
 
 def reason(view: ClusterView, database: Database, joiner: Joiner) -> str:
-    """What the joiner waits for, as far as it is known."""
+    """Describe what the joining server is waiting for, as far as it is known."""
     status = joiner.status
     if not health.members(view, database):
         return f"no member of {database} was asked"
@@ -76,20 +83,26 @@ def _scheme(address: str) -> str:
 
 
 def other_scheme(view: ClusterView, database: Database, scheme: str) -> str:
-    """What all members speak between themselves, if none speaks ``scheme``; else "". A server keeps the address that
-    its file was made with, and Kube-OVN lets a new one ask for the others by its own protocol (start-db.sh)."""
+    """Return the members' protocol (tcp or ssl) if none of them uses ``scheme``, or else "".
+
+    A server keeps the address that its file was created with. In contrast, Kube-OVN makes a new server contact the
+    members with its own protocol (start-db.sh).
+    """
     theirs = [_scheme(entry.address) for entry in health.members(view, database)]
     return theirs[0] if theirs and scheme not in theirs and {scheme, *theirs} <= {"tcp", "ssl"} else ""
 
 
 def is_cut_off(joiner: Joiner) -> bool:
-    """Whether the joiner reaches no member: it joins by itself once it does, and nothing else helps."""
+    """Return whether the joining server cannot reach any member.
+
+    Restoring the connection is the only fix. The server then joins by itself.
+    """
     status = joiner.status
     return status is not None and not joiner.phase and not any(one.connected for one in status.connections)
 
 
 def let_in(view: ClusterView, database: Database, joiner: Joiner) -> tuple[str, tuple[str, ...]]:
-    """(what to do for a joiner that reaches no member, the commands that show why)."""
+    """Return the advice for a joining server that cannot reach any member, and commands that diagnose the cause."""
     pair = view.leader(database)
     running = sorted(health.running_hosts(view, database))
     remotes = joiner.status.remotes if joiner.status is not None else ()
@@ -101,14 +114,14 @@ def let_in(view: ClusterView, database: Database, joiner: Joiner) -> tuple[str, 
 
 
 def is_stuck(view: ClusterView, database: Database, joiner: Joiner) -> bool:
-    """Whether waiting is useless: there is a leader, and it is not adding this server, or can't."""
+    """Return whether waiting will not help, because there is a leader and it is not adding the server, or cannot."""
     is_foreign = joiner.status is not None and health.is_foreign(view, database, joiner.status)
     return view.leader(database) is not None and (is_foreign or not joiner.phase)
 
 
 @dataclass(frozen=True, slots=True)
 class Homeless:
-    """A silent member without a node; ``databases`` still have it."""
+    """An unresponsive member that has no node. ``databases`` names the databases that still list it."""
 
     host: str
     databases: tuple[str, ...]
@@ -116,8 +129,10 @@ class Homeless:
 
 
 def homeless(view: ClusterView) -> tuple[tuple[Homeless, ...], tuple[Node, ...]]:
-    """(members without a node, nodes whose ovn-central pod runs for nothing). Without a list of all nodes, a member
-    that has no pod counts only where such a node is there too."""
+    """Return the members without a node, and the nodes that run an ovn-central pod without being members.
+
+    If the input does not list all nodes, such members are reported only if such a node exists too.
+    """
     found: dict[str, list[tuple[str, str]]] = {}
     for database in DATABASES:
         for server in configured(view, database):
@@ -134,23 +149,28 @@ def homeless(view: ClusterView) -> tuple[tuple[Homeless, ...], tuple[Node, ...]]
 
 
 def _strangers(view: ClusterView) -> tuple[Node, ...]:
-    """Nodes with a pod that is not Ready and no server in either database, joining ones excepted."""
+    """Return the nodes that have a NotReady pod and are neither members nor joining."""
     hosts = health.all_member_hosts(view)
     joining = {joiner.host for database in DATABASES for joiner in joiners(view, database)}
     bound = {pod.node for pod in view.pods_of(CENTRAL) if pod.active and not pod.ready and pod.node is not None}
     found = [node for node in view.nodes if node.name in bound and node.address not in hosts | joining]
-    return tuple([node for node in found if node in view.labelled()] or found)  # a node that has moved keeps its label
+    # Prefer labeled nodes, because a node keeps its label when its address changes.
+    return tuple([node for node in found if node in view.labelled()] or found)
 
 
 def find(view: ClusterView) -> tuple[tuple[Node, Pod], ...]:
-    """The nodes of NODE_IPS whose servers are no members and have failed to join, with their pods. Empty if the members
-    of a database are not known."""
+    """Return the nodes in NODE_IPS that are not members and have failed to join, with their pods.
+
+    The result is empty if the members of a database are unknown.
+    """
     return tuple((node, pod) for node, pod in _outside(view) if _tried(view, node, pod))
 
 
 def others(view: ClusterView) -> tuple[Node, ...]:
-    """The nodes of :func:`find`, and other nodes outside whose pod is Ready though their servers were not asked: these
-    servers are members of some cluster."""
+    """Return the nodes of :func:`find`, plus non-members in NODE_IPS that have a Ready pod but no known status.
+
+    A Ready pod implies that its servers are members of some cluster.
+    """
     asked = {node for database in DATABASES for node, _ in view.statuses(database)}
     return tuple(
         node for node, pod in _outside(view) if _tried(view, node, pod) or (pod.ready and node.name not in asked)
@@ -173,8 +193,7 @@ def _outside(view: ClusterView) -> tuple[tuple[Node, Pod], ...]:
 
 
 def _tried(view: ClusterView, node: Node, pod: Pod) -> bool:
-    """Whether the node's servers have failed to join: they know no cluster, no member answers them, or their pod
-    restarts."""
+    """Return whether the node's servers failed to join: they have no cluster, get no response, or keep restarting."""
     reports = [view.report(database, node.name) for database in DATABASES]
     told = [report.status for report in reports if report is not None and report.status is not None]
     if told:
@@ -183,9 +202,12 @@ def _tried(view: ClusterView, node: Node, pod: Pod) -> bool:
 
 
 def doubtful(view: ClusterView, files: Files) -> tuple[Database, ...]:
-    """Databases with at least as many servers outside as in the cluster that answers. That cluster may be a new one,
-    founded by a server that lost its disk, and only the files can tell. A node whose ``files`` were read does not
-    count: LAST-COPY compares them, and where there are none no data can be lost."""
+    """Return the databases that have at least as many servers outside the responding cluster as inside it.
+
+    The responding cluster may then be a new one that a server bootstrapped after losing its disk. Only the files can
+    show this. Nodes whose ``files`` were read are not counted, because LAST-COPY compares their files, and a node
+    without files has no data to lose.
+    """
     found = []
     for database in DATABASES:
         inside = set(health.member_hosts(view, database))
@@ -204,14 +226,17 @@ def _is_known(view: ClusterView, database: Database, files: NodeFiles | None) ->
 
 
 def outside_of(view: ClusterView, database: Database) -> tuple[Node, ...]:
-    """Nodes whose server should be in ``database`` and is not: nodes outside of both, and members of the other database
-    whose server in this one was not asked."""
+    """Return the nodes that should be members of ``database`` but are not.
+
+    These are the nodes outside both databases, and the members of the other database with no known status for this one.
+    """
     inside = health.member_hosts(view, database)
     asked = {node for node, _ in view.statuses(database)}
     joining = {joiner.host for joiner in joiners(view, database)}
     elsewhere = health.all_member_hosts(view) - {*inside, *joining}
     half = [node for node in view.nodes if node.address in elsewhere and node.name not in asked]
-    # A node with a new address may have been a member of another cluster, whose address NODE_IPS still has.
+    # A node with a new address may have been a member of another cluster under an old address that is still in
+    # NODE_IPS.
     left = [host for host in view.node_ips if view.node_at(host) is None and host not in inside]
     moved = [node for node in _strangers(view) if node.address not in view.node_ips][: len(left)]
     return (*others(view), *half, *moved)

@@ -1,4 +1,4 @@
-"""Checks that keep a plan from giving up a database file whose content is unknown."""
+"""Checks that prevent a plan from discarding a database file whose content is unknown."""
 
 from __future__ import annotations
 

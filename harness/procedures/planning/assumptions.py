@@ -1,4 +1,4 @@
-"""Checks what a membership change assumes about the workloads and nodes. docs/assumptions.md lists them.
+"""Check the assumptions that a membership change makes about workloads and nodes (see docs/assumptions.md).
 
 A check is only reported when it fails or warns. A setting that the input does not show is never reported as ok.
 """

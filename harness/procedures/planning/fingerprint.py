@@ -1,4 +1,4 @@
-"""Which cluster a plan was made for: its UID, the ids that raft gave it, and those of its servers."""
+"""Identify the cluster that a plan was created for by its UID, its Raft cluster IDs and its server IDs."""
 
 from __future__ import annotations
 
@@ -11,8 +11,13 @@ from harness.cluster import DATABASES, ClusterView, health
 
 @dataclass(frozen=True, slots=True)
 class Binding:
-    """For each database the ids of its cluster and, by address, the first four digits of its servers' ids; ``uid`` is
-    that of the namespace kube-system, "" where only text told of the cluster."""
+    """The identity of a cluster.
+
+    Attributes:
+        clusters: The Raft cluster ID of each database.
+        servers: The first four digits of each server ID, by database and address.
+        uid: The UID of the kube-system namespace, or "" if the cluster is known only from pasted output.
+    """
 
     clusters: Mapping[str, str]
     servers: Mapping[str, Mapping[str, str]]
@@ -20,7 +25,7 @@ class Binding:
 
     @classmethod
     def of(cls, view: ClusterView, uid: str = "") -> Binding:
-        """Of a cluster as it was looked at; what nobody told is left out."""
+        """Return the identity of the cluster in ``view``, omitting unknown or conflicting cluster IDs."""
         clusters: dict[str, str] = {}
         servers: dict[str, dict[str, str]] = {}
         for database in DATABASES:
@@ -30,13 +35,13 @@ class Binding:
         return cls(clusters, servers, uid)
 
     def is_other(self, view: ClusterView) -> str:
-        """What shows that ``view`` is of another cluster, whatever its servers; "" if nothing does."""
+        """Describe a cluster ID that differs in ``view``, or return "" if there is none. Server IDs are ignored."""
         now = Binding.of(view).clusters
         changed = [name for name, known in self.clusters.items() if now.get(name, known) != known]
         return f"{changed[0]} has the cluster id {now[changed[0]]}, not {self.clusters[changed[0]]}" if changed else ""
 
     def differs(self, view: ClusterView, uid: str = "") -> str:
-        """What shows that ``view`` is of another cluster, or of this one with other servers; "" if nothing does."""
+        """Describe a UID, cluster ID or server ID that differs from this binding, or return "" if there is none."""
         now = Binding.of(view)
         if self.uid and uid and self.uid != uid:
             return f"the plan is for cluster {self.uid}, and this is {uid}"
@@ -49,12 +54,12 @@ class Binding:
         return ""
 
     def as_dict(self) -> dict[str, Any]:
-        """As plain data."""
+        """Return the binding as JSON-compatible data."""
         ids = {"clusters": dict(self.clusters), "servers": {name: dict(ids) for name, ids in self.servers.items()}}
         return {**ids, **({"uid": self.uid} if self.uid else {})}
 
     @classmethod
     def from_dict(cls, data: Mapping[str, Any]) -> Binding:
-        """The reverse. Raises TypeError, KeyError or AttributeError for other data."""
+        """Parse the output of :meth:`as_dict`. Raise TypeError, KeyError or AttributeError for invalid data."""
         servers = {name: dict(ids) for name, ids in data["servers"].items()}
         return cls(dict(data["clusters"]), servers, str(data.get("uid", "")))

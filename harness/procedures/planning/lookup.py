@@ -1,4 +1,4 @@
-"""Finding nodes and address lists in a view, with one clear line for what is not there."""
+"""Look up nodes, workloads and address lists in a view, and raise a clear error if one is not found."""
 
 from __future__ import annotations
 
@@ -15,15 +15,19 @@ _NAME = re.compile(r"[a-z0-9]([-.a-z0-9]{0,251}[a-z0-9])?")
 
 
 def node(view: ClusterView, name: str) -> Node:
-    """The node called ``name``, or with that address. A member whose Node object was deleted is a node that is down,
-    called by its address. Raises :class:`BadInput` for a name Kubernetes can't have, or that is not there."""
+    """Return the node with the name or IP address ``name``.
+
+    A member whose Node object was deleted is returned as a NotReady node that is named by its address. Raise
+    :class:`BadInput` if the name is invalid in Kubernetes or is not found.
+    """
     if is_ip(name):
         found = view.node_at(name) or Node(name, name, ready=False)
         if view.node_at(name) is None and not is_member(view, found):
             raise BadInput(f"neither a node nor a member is at {name}", todo="ovnswap status shows who is where")
         return found
     if not _NAME.fullmatch(name):
-        meant = [one for one in re.split("[,/ ]+", name.lower()) if view.node(one) is not None]  # node/NAME, or A,B
+        # Handle inputs such as node/NAME or A,B.
+        meant = [one for one in re.split("[,/ ]+", name.lower()) if view.node(one) is not None]
         todo = f"type {meant[0]}{'; a plan is for one node' * (len(meant) > 1)}" if meant else "kubectl get nodes"
         raise BadInput(f"{name!r} is no node name", why="lower-case letters, digits, - and .", todo=todo)
     named = view.node(name)
@@ -34,14 +38,14 @@ def node(view: ClusterView, name: str) -> Node:
 
 
 def leaver(view: ClusterView, name: str) -> Node:
-    """The node that is to leave. It may be gone already: a run that was cut off is typed again with its address."""
+    """Return the node to remove. An unknown address is accepted, because an interrupted run may have removed it."""
     if is_ip(name) and view.node_at(name) is None:
         return Node(name, name, ready=False)
     return node(view, name)
 
 
 def has_object(view: ClusterView, found: Node) -> bool:
-    """Whether Kubernetes knows the node, so that it can be labelled and has pods."""
+    """Return whether the node has a Node object, which is required for labels and pods."""
     return view.node(found.name) is not None
 
 
@@ -50,7 +54,7 @@ def target(found: Node) -> Target:
 
 
 def central(view: ClusterView) -> Workload:
-    """The ovn-central Deployment. Raises :class:`BadInput` if there is none."""
+    """Return the ovn-central Deployment. Raise :class:`BadInput` if it is not found."""
     found = view.workload(CENTRAL)
     if found is None:
         todo = f"find it with kubectl get deployment -A | grep {CENTRAL}, and name its namespace: --namespace NAME"
@@ -59,15 +63,15 @@ def central(view: ClusterView) -> Workload:
 
 
 def node_ips(view: ClusterView) -> tuple[str, ...]:
-    """NODE_IPS as the Deployment's template has it now, in order."""
+    """Return the addresses in NODE_IPS of the Deployment's current pod template, in order."""
     return split_list(central(view).env.get("NODE_IPS", ""))
 
 
 def is_member(view: ClusterView, found: Node) -> bool:
-    """Whether any database has a server at the node's address."""
+    """Return whether any database has a member at the node's address."""
     return any(found.address in health.member_hosts(view, database) for database in DATABASES)
 
 
 def clients(view: ClusterView) -> tuple[Workload, ...]:
-    """Every workload that carries OVN_DB_IPS: the page names two, there may be four."""
+    """Return every workload that has OVN_DB_IPS. The Kube-OVN documentation names two, but there can be four."""
     return tuple(workload for workload in view.workloads if "OVN_DB_IPS" in workload.env)

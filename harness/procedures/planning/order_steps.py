@@ -1,4 +1,4 @@
-"""Asks for the best order from what a cluster shows, and writes it as steps."""
+"""Convert a cluster view to the model of the order search, and convert the best order to plan steps."""
 
 from __future__ import annotations
 
@@ -31,18 +31,21 @@ GHOST = "'"
 OF_NODES = (Verb.KICK_NB, Verb.KICK_SB, Verb.UNLABEL, Verb.LABEL, Verb.KEEP, Verb.ROLL)
 
 BRAKE = 30
-"""minReadySeconds while a rollout is steered: time for the pause to arrive. Far below the 600 s progress deadline."""
+"""The minReadySeconds value during a controlled rollout.
+
+It leaves time for the pause to take effect, and is far below the progress deadline of 600 s.
+"""
 
 
 @dataclass(frozen=True, slots=True)
 class Found:
-    """The order for ``change``, whose nodes are at ``hosts``."""
+    """The search result for ``change``. ``hosts`` maps the model's node indexes to addresses."""
 
     change: Change
     hosts: tuple[str, ...]
     order: Order
     lists: dict[int, tuple[str, ...]]
-    """The addresses of each NODE_IPS that was set before."""
+    """The addresses of each existing NODE_IPS value, by its bitmask."""
 
     @property
     def verbs(self) -> list[Verb]:
@@ -50,7 +53,7 @@ class Found:
 
 
 def found(view: ClusterView, after: tuple[str, ...]) -> Found:
-    """The best order that ends with the members ``after``."""
+    """Search for the best order that results in the members ``after``."""
     hosts, first, lists = seen(view, after)
     returning = {*nb_leader.blocked_hosts(view)} & {*after}  # The plan waits for these first.
     down = [host for host in hosts if host not in returning and _is_down(view, host)]
@@ -59,7 +62,7 @@ def found(view: ClusterView, after: tuple[str, ...]) -> Found:
     both = first.nb & first.sb
     firsts = frozenset((env, hosts.index(listed[0])) for env, listed in lists.items() if listed)
     earlier = frozenset(env for env, node in firsts if both >> node & 1 and not env >> len(hosts) + 1)
-    alone = (first.nb | first.sb).bit_count() < 2  # its pod could not be kept for last twice
+    alone = (first.nb | first.sb).bit_count() < 2  # A single member's pod could not be kept for last twice.
     for bad in dict.fromkeys((deletes and not alone, False)):
         change = Change(first, _mask(hosts, after), _mask(hosts, down), steered, bad, True, earlier, firsts)
         made = Found(change, hosts, best(change), lists)
@@ -69,7 +72,7 @@ def found(view: ClusterView, after: tuple[str, ...]) -> Found:
 
 
 def _is_down(view: ClusterView, host: str) -> bool:
-    """Whether servers at ``host`` can't run, or do not though NODE_IPS of their pod has their address."""
+    """Return whether the node at ``host`` is down, or its member is not live although its pod lists it in NODE_IPS."""
     node = view.node_at(host)
     pod = view.central_pod(node.name) if node is not None and node.ready else None
     if node is None or not node.ready or pod is None or host not in _addresses(pod):
@@ -79,7 +82,7 @@ def _is_down(view: ClusterView, host: str) -> bool:
 
 
 def seen(view: ClusterView, after: tuple[str, ...]) -> tuple[tuple[str, ...], State, dict[int, tuple[str, ...]]]:
-    """The hosts that have, had or get a part in ovn-central, how things are there, and each NODE_IPS in use."""
+    """Return the hosts that are involved in ovn-central, the initial model state, and each NODE_IPS value in use."""
     central, pods = lookup.central(view), [pod for pod in view.pods_of(CENTRAL) if pod.active]
     nb, sb = (_apart(health.member_hosts(view, database)) for database in DATABASES)
     labelled = [node.address for node in view.labelled()]
@@ -88,14 +91,14 @@ def seen(view: ClusterView, after: tuple[str, ...]) -> tuple[tuple[str, ...], St
     hosts = tuple(dict.fromkeys([*listed, *after, *nb, *sb, *labelled, *(pod.address for pod in pods if pod.address)]))
 
     def listing(one: Workload | Pod) -> int:
-        """Its NODE_IPS; in another order than ``after``, or with another change, it is one more kind."""
+        """Encode NODE_IPS as a bitmask. Extra bits mark a different order than ``after``, or other template changes."""
         other = {*_addresses(one)} == {*after} and one.env.get("NODE_IPS") != join_list(after)
         strange = any(one.env.get(name) != value for name, value in central.env.items() if name != "NODE_IPS")
         strange |= isinstance(one, Pod) and one.behind
         return _mask(hosts, _addresses(one)) | other << len(hosts) | strange << len(hosts) + 1
 
     def made(one: Workload | Pod) -> int:
-        """Outdated pods of two ReplicaSets are two kinds, even with the same addresses: the bigger set shrinks."""
+        """Extend the encoding to distinguish outdated pods of different ReplicaSets, because the larger set shrinks."""
         if (env := listing(one)) in (listing(central), _mask(hosts, after)) or not isinstance(one, Pod):
             return env
         sets = dict.fromkeys(pod.template for pod in pods if listing(pod) == env)
@@ -123,7 +126,7 @@ def _addresses(one: Workload | Pod) -> tuple[str, ...]:
 
 
 def _apart(hosts: Sequence[str]) -> list[str]:
-    """``hosts`` with another name for each further server at the same one: it is a ghost, and has no pod."""
+    """Return ``hosts`` with a suffix on each repeated address, so that stale members become hosts without a pod."""
     return [host + GHOST * hosts[:number].count(host) for number, host in enumerate(hosts)]
 
 
@@ -132,7 +135,7 @@ def _mask(hosts: Sequence[str], chosen: Iterable[str]) -> int:
 
 
 def hold(addresses: tuple[str, ...]) -> list[Step]:
-    """Set the brakes, then the new addresses: nothing restarts until a step lets one pod go."""
+    """Return steps that set minReadySeconds, pause the rollout and then set NODE_IPS, so that no pod restarts yet."""
     return [
         steps.SetMinReadySeconds(CENTRAL, BRAKE),
         steps.PauseRollout(CENTRAL),
@@ -141,7 +144,7 @@ def hold(addresses: tuple[str, ...]) -> list[Step]:
 
 
 class Writer:
-    """Writes the steps of ``order``. ``agents`` are those that tell the clients of ovn-central who its members are."""
+    """A converter from an order to plan steps. ``agents`` contains the steps that update the clients of ovn-central."""
 
     def __init__(
         self, view: ClusterView, order: Found, after: tuple[str, ...], agents: Sequence[Step], *, accept_stall: bool
@@ -160,7 +163,8 @@ class Writer:
     def steps(self) -> list[Step]:
         state = self._change.first
         for command, then, _ in self._found.order.steps:
-            again = steps.SetEnv if command.verb is Verb.LIST else steps.KeepTogether  # other steps are done once
+            # Only these steps may be repeated.
+            again = steps.SetEnv if command.verb is Verb.LIST else steps.KeepTogether
             for step in (*self._leavers(command, state), *self._written(command, state, then)):
                 if isinstance(step, again) or step not in self._steps:
                     self._steps.append(step)
@@ -171,7 +175,7 @@ class Writer:
         return self._view.name_at(self._hosts[node].rstrip(GHOST))
 
     def _leavers(self, command: Command, state: State) -> Iterator[Step]:
-        """A node whose servers are kicked loses its label, and its pod must be seen to be NotReady."""
+        """Yield steps that unlabel each kicked node that still has a pod, and wait for the pod to be NotReady."""
         if command.verb in (Verb.KICK_NB, Verb.KICK_SB):
             return
         for node in self._change.nodes:
@@ -182,7 +186,7 @@ class Writer:
 
     def _written(self, command: Command, state: State, then: State) -> Iterator[Step]:
         what, name = command.what, self._name(command.what) if command.verb in OF_NODES else ""
-        # A newcomer's pod has to be there before the rollout, which would take a member's otherwise.
+        # The new node's pod must exist before the rollout starts, or the rollout would replace a member's pod first.
         placed = [node for node in self._change.nodes if then.pods[node] and not state.pods[node]]
         match command.verb:
             case Verb.KICK_NB | Verb.KICK_SB:
@@ -191,7 +195,7 @@ class Writer:
                 yield steps.Unlabel(name, self._view.label[0])
             case Verb.LABEL | Verb.SCALE if command.verb is Verb.LABEL or what > state.replicas:
                 yield steps.Label(name, *self._view.label) if name else steps.Scale(CENTRAL, what)
-                for node in placed:  # a pod of an old ReplicaSet that lists its node joins without a rollout
+                for node in placed:  # A pod of an old ReplicaSet joins without a rollout if it lists its own node.
                     is_member, at = (then.nb | then.sb) >> node & 1, self._name(node)
                     yield steps.AwaitVoter(at, self._hosts[node]) if is_member else steps.AwaitPodOn(at)
             case Verb.SCALE:
@@ -225,7 +229,8 @@ class Writer:
     def _kicked(self, database: Database, node: int) -> Iterator[Step]:
         if any(isinstance(step, steps.SetEnv) for step in self._steps):
             yield steps.ConfirmAddresses(self._listed)
-        if self._after and not {*self._after} & {*self._view.node_ips}:  # the agents know nobody who stays
+        # The DaemonSet pods list none of the remaining members.
+        if self._after and not {*self._after} & {*self._view.node_ips}:
             told = (steps.SetEnv, steps.RestartOutdated)
             yield from (a for a in self._agents if isinstance(a, told) and getattr(a, "kind", "") != "Deployment")
         host = self._hosts[node]
@@ -233,7 +238,7 @@ class Writer:
         yield ghost if host.endswith(GHOST) else steps.Remove(database, host)
 
     def _apart(self, state: State) -> tuple[str, ...]:
-        """The leaver and the newcomer while both are members, and no pod's NODE_IPS lists both."""
+        """Return the addresses of the old and the new node if both are members and no pod's NODE_IPS lists both."""
         old = next((node for node in self._change.nodes if self._name(node) == self._kept), -1)
         known = reduce(or_, (env for env in state.pods if old >= 0 and env >> old & 1), 0)
         strange = self._among(state.nb & state.sb & self._change.after & ~known)
@@ -242,7 +247,8 @@ class Writer:
     def _rolled(self, node: int, state: State, then: State) -> Iterator[Step]:
         number = state.replicas - len(self._change.outdated(state)) + 1
         new = self._among(self._change.live(then) & ~self._change.live(state) & then.nb & then.sb)
-        leaver = "" if new or then.pods[node] >> node & 1 else self._hosts[node]  # else its new pod never starts
+        # The node is leaving if it gets no new pod that lists it.
+        leaver = "" if new or then.pods[node] >> node & 1 else self._hosts[node]
         apart, stall = self._apart(state), self._accept_stall and state.replicas < 3 and not new
         if apart:
             yield steps.KeepTogether(*apart)

@@ -1,4 +1,4 @@
-"""Saved plans: they keep their steps and their order, whatever later releases would choose."""
+"""Reuse a saved plan with its original steps and order, even if this release would choose different ones."""
 
 from __future__ import annotations
 
@@ -10,9 +10,12 @@ from harness.procedures.steps import AwaitInOrder
 
 
 def as_saved(saved: Plan, made: Plan, view: ClusterView) -> Plan:
-    """``saved`` with the checks of ``made``, which is the plan for the cluster in ``view``; ``made`` itself if the
-    cluster has changed since ``saved`` was made from it."""
-    if saved.digest != made.digest:  # it still fits if the members that it relies on are alive, and both ends are alike
+    """Return ``saved`` with the checks of ``made``, which is the newly built plan for ``view``.
+
+    Return ``made`` instead if the cluster has changed since ``saved`` was created.
+    """
+    # The saved plan still applies if the members that it relies on are healthy and both plans have the same result.
+    if saved.digest != made.digest:
         alive = all(step.pending(view) is None for step in saved.steps[:1] if isinstance(step, AwaitInOrder))
         if not alive or _result(saved, view) != _result(made, view):
             return made
@@ -20,8 +23,10 @@ def as_saved(saved: Plan, made: Plan, view: ClusterView) -> Plan:
 
 
 def _result(plan: Plan, view: ClusterView) -> tuple[object, ...]:
-    """What ``plan`` removes and puts back, and the labels, replicas and addresses that it leaves. Of a plan that was
-    begun already, less is left to remove."""
+    """Return the effect of ``plan``: what it removes and restores, and the final labels, replicas and addresses.
+
+    If a run has already started, a newly built plan has less left to remove, so its result differs.
+    """
     changed = {
         tuple(getattr(step, name, None) for name in ("database", "address", "digest"))
         for step in plan.steps

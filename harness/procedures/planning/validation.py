@@ -1,4 +1,4 @@
-"""Whether a plan may be carried out: what the catalogue says of the cluster, and what the plan's own table says."""
+"""Decide whether a plan may run, based on the cluster's findings and the plan's quorum forecast."""
 
 from __future__ import annotations
 
@@ -18,7 +18,11 @@ from harness.procedures.steps import ClearFiles, Label, Unlabel
 from harness.util.quoting import word
 
 MENDED, NO_ORDER = "MENDED", "NO-ORDER"
-"""The checks of a plan that also puts right what others have left half done, and of one that can't be typed here."""
+"""Check IDs.
+
+``MENDED`` warns that the plan also reconciles an earlier, incomplete change. ``NO-ORDER`` means that no sequence of
+commands reaches the requested membership.
+"""
 
 
 def judged(
@@ -29,14 +33,20 @@ def judged(
     forgotten: bool = False,
     mended: frozenset[str] = frozenset(),
 ) -> Plan:
-    """``plan`` with the conditions of ``view`` added to its checks. A check that a condition explains better is left
-    out. If nothing refuses the plan, its own forecast is checked. ``files`` as for
-    :func:`harness.procedures.diagnosis.diagnose`; ``forgotten``: the leaver's Node object is deleted afterwards;
-    ``mended`` are hosts that are put right, too."""
+    """Return a copy of ``plan`` with the cluster's blocking findings added to its checks.
+
+    A specific finding replaces any general refusal that it explains. The quorum forecast is checked last, and only if
+    nothing else blocks the plan.
+
+    Args:
+        files: Contents of the database directories, by node, if they were inspected.
+        forgotten: Whether the old node's Node object is deleted afterwards.
+        mended: Addresses left inconsistent by an earlier change, which this plan also fixes.
+    """
     own = {target.address for target in (plan.old, plan.new) if target is not None} | mended
     found = diagnosis.forbidding(view, own, files)
     told_better = (one for one in plan.checks if one.verdict == REFUSED and any(other.explains(one) for other in found))
-    left_out = [one for one in told_better if one.id != "LEADER"]  # that there is no leader is always said
+    left_out = [one for one in told_better if one.id != "LEADER"]  # Always report a leader problem.
     checks = [check for check in plan.checks if check not in left_out]
     if mended:
         names = ", ".join(map(view.name_at, sorted(mended)))
@@ -45,7 +55,7 @@ def judged(
         mendable = [one for one in checks if one.hosts and own.issuperset(one.hosts) and one.id != "NODE"]
         checks = [replace(one, verdict=WARN) if one in mendable else one for one in checks]
         checks.append(Check(MENDED, WARN, f"the plan puts {names} right, too", why, todo, hosts=tuple(sorted(mended))))
-    if plan.new is not None:  # a server is to join
+    if plan.new is not None:  # A joining server must use the same protocol (TCP or TLS) as the members.
         checks += tls.tls_switched.found(view)
         if (node := view.node(plan.new.node)) and any(
             isinstance(s, ClearFiles) and s.node == node.name for s in plan.steps
@@ -60,10 +70,11 @@ def judged(
 
 
 def label_of_others(view: ClusterView, plan: Plan) -> list[Check]:
-    """platform-label: a label that belongs to Kubernetes must not be what keeps ovn-central off a node.
+    """Check whether ovn-central selects its nodes by a label that Kubernetes reserves (``platform-label``).
 
-    The platform gives it back to a node that stays, and the next restart of a member may bring its pod there. A removal
-    that has begun is finished all the same, as half-way the cluster tolerates less.
+    The platform restores such a label, so a member's pod could later be scheduled onto the removed node. Refuse to
+    start such a removal. If it has already started, only warn, because an incomplete removal leaves the cluster less
+    fault tolerant. Also warn when the plan adds the label to a node.
     """
     key = view.label[0]
     if not placement.is_reserved(key):
@@ -85,7 +96,7 @@ def label_of_others(view: ClusterView, plan: Plan) -> list[Check]:
 
 
 def _leaving(view: ClusterView, old: Target, new: Target | None) -> str:
-    """What to type so that ``old`` leaves Kubernetes; a newcomer comes first if ``old`` lives."""
+    """Return the commands that remove ``old`` from Kubernetes. If ``old`` is still live, ``new`` is added first."""
     out = f"ovnswap plan remove {word(old.node)} --from-kubernetes"
     if new is None:
         return out
@@ -95,10 +106,10 @@ def _leaving(view: ClusterView, old: Target, new: Target | None) -> str:
 
 
 def lost_majority(rows: Iterable[StepForecast]) -> list[Check]:
-    """Q-PLAN: no step may cost a database its majority, whatever the other checks have found.
+    """Return a Q-PLAN refusal for the first step that would lose quorum, or an empty list.
 
-    A pod that restarts in a cluster of two does so for a while; the steps say where that was accepted
-    (``--accept-stall``). No step may leave a database without a majority.
+    Restarting a pod in a two-member cluster loses quorum temporarily, which is allowed with ``--accept-stall``. A step
+    that ends without quorum is always refused.
     """
     rows = tuple(rows)
     accepted = any(getattr(row.step, "accept_stall", False) for row in rows)

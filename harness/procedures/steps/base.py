@@ -1,7 +1,8 @@
-"""What a step is: one operator action with its kubectl line, precondition, action, "done when" and undo.
+"""The base class for steps. A step is one operator action with its commands, precondition, completion check and
+rollback.
 
-A step is frozen data. Everything it decides is decided from a view, so it can be planned, printed and tested without a
-cluster; only :meth:`Step.act` touches one.
+Steps are immutable and make their decisions from a cluster view, so they can be planned, printed and tested without a
+cluster. Only :meth:`Step.act` and :meth:`Step.tend` access the cluster.
 """
 
 from __future__ import annotations
@@ -19,12 +20,15 @@ from harness.executor import Executor, Reply
 from harness.util.quoting import word
 
 REGISTRY: dict[str, type[Step]] = {}
-"""Step classes by name, so that a saved plan can be read back."""
+"""Step classes by name, used to load saved plans."""
 
 
 @dataclass(frozen=True, slots=True)
 class Problem:
-    """Why a step must not be taken now: what was seen, why it matters, what to do. ``fatal``: waiting can't help."""
+    """The reason why a step must not run now.
+
+    ``seen`` is the problem, ``why`` its significance and ``todo`` the fix. ``fatal`` means that waiting will not help.
+    """
 
     seen: str
     why: str = ""
@@ -33,7 +37,7 @@ class Problem:
 
 
 class Phase(Enum):
-    """A phase and what is done in it. If the node that leaves is dead, "kick" comes before "prepare"."""
+    """A phase of a plan, with its title and purpose. If the old node is down, "kick" comes before "prepare"."""
 
     CHECK = "check", "look at every server, and back up"
     PREPARE = "prepare", "labels, replicas and addresses"
@@ -47,11 +51,11 @@ class Phase(Enum):
 
 
 Touched = tuple[frozenset[str], frozenset[str]]
-"""What a step reads, and what it writes: parts of the cluster, and what was seen and is relied on later."""
+"""The resources that a step reads and writes: parts of the cluster, and observations that later steps rely on."""
 
 
 class _Quoted:
-    """The fields of a step, or of a view, as words of a shell."""
+    """A proxy that returns the attributes of a step or a view quoted for a shell."""
 
     def __init__(self, owner: Step | ClusterView) -> None:
         self._owner = owner
@@ -62,12 +66,14 @@ class _Quoted:
 
 @dataclass(frozen=True)
 class Step:
-    """Base of all steps; parameters are the fields of the subclass.
+    """The base class of all steps. The dataclass fields of a subclass are the step's parameters.
 
-    ``deadline`` is in cluster seconds. ``safe_point``: the cluster can be left like this for a week. ``repeatable``:
-    after a timeout the action may be sent again, if the precondition still holds.
+    In the text templates, ``{0.field}`` is replaced with the value of the step's field.
 
-    Texts with ``{0.field}`` get the step's own fields.
+    Attributes:
+        deadline: The timeout, in seconds of cluster time.
+        safe_point: Whether the cluster can stay in the state after this step for a long time, such as a week.
+        repeatable: Whether the action may be retried after a timeout, provided that the precondition still holds.
     """
 
     deadline: ClassVar[float] = 300.0
@@ -75,122 +81,129 @@ class Step:
     repeatable: ClassVar[bool] = False
     read_only: ClassVar[bool] = False
     heading: ClassVar[str] = ""
-    """A few words for a table or a progress line."""
+    """A short title for tables and progress lines."""
     line: ClassVar[str] = ""
-    """What is typed, if that is one line; ``{1.namespace}`` is the cluster's."""
+    """The command, if the step has only one. ``{1.namespace}`` is replaced with the cluster's namespace."""
     undone: ClassVar[str] = "nothing to undo"
-    """How to take it back, or why that can't be done."""
+    """Rollback instructions, or the reason why the step cannot be rolled back."""
     done: ClassVar[str] = ""
-    """What a person has to see before the next step."""
+    """The condition that an operator must verify before the next step."""
     loads: ClassVar[bool] = False
-    """Whether a server reads a whole database meanwhile, or gets it from another: a big one takes longer than
-    ``deadline``."""
+    """Whether a server loads or receives an entire database during the step. A large database can exceed ``deadline``.
+    """
     unseen: ClassVar[bool] = False
-    """Whether no look at the cluster tells that it is done."""
+    """Whether the step's completion cannot be detected from a cluster view."""
     phase: ClassVar[Phase | None] = None
-    """The phase that it belongs to wherever it stands; None: that of its neighbours."""
+    """The fixed phase of the step, or None to derive the phase from the neighboring steps."""
     on_node: ClassVar[bool] = False
-    """Whether its commands are typed on the node that it is about."""
+    """Whether the commands run in a shell on the target node."""
     only_if: ClassVar[str] = ""
-    """The condition on which its commands are typed."""
+    """The condition under which the operator runs the commands."""
     call: ClassVar[str] = ""
-    """The function in ``report/plan_functions.sh`` that does it in a plan's script, with its arguments."""
+    """The function in ``report/plan_functions.sh``, with arguments, that implements the step in an exported script."""
     ends_itself: ClassVar[bool] = False
-    """Whether it is done when its command ends, so that a script needs no function for it."""
+    """Whether the step is complete when its command exits, so that a script needs no function for it."""
     changed: ClassVar[str] = "PLAN-CHANGED"
-    """The rule of ``ovnswap lint`` for an exported plan in which it is missing or moved."""
+    """The rule that ``ovnswap lint`` reports if the step was removed from an exported plan or moved within it."""
     reads: ClassVar[tuple[str, ...] | None] = None
-    """Parts of the cluster that the step depends on. None: not known, so the step keeps its place."""
+    """The parts of the cluster that the step depends on. If None, they are unknown and changes cannot move past it."""
     writes: ClassVar[tuple[str, ...]] = ()
 
     def __init_subclass__(cls, **kwargs: Any) -> None:
         super().__init_subclass__(**kwargs)
-        if not cls.__name__.startswith("_") and cls.__module__ != __name__:  # these are what steps have in common
+        if not cls.__name__.startswith("_") and cls.__module__ != __name__:  # Do not register shared base classes.
             REGISTRY[cls.__name__] = cls
 
     @property
     def title(self) -> str:
-        """:attr:`heading`, or what depends on more than the fields."""
+        """The formatted :attr:`heading`. Subclasses override this if a template is not enough."""
         return self.heading.format(self)
 
     def commands(self, view: ClusterView) -> tuple[str, ...]:
-        """The exact lines an operator would type, for the cluster as seen in ``view``."""
+        """Return the exact commands that an operator would run on the cluster in ``view``."""
         if not self.line:
             raise NotImplementedError
         return (self.line.format(_Quoted(self), _Quoted(view)),)
 
     def done_when(self, view: ClusterView) -> str:
-        """:attr:`done`, with what is known of the cluster."""
+        """Return the completion condition (:attr:`done`). Subclasses may add details from ``view``."""
         return self.done.format(self)
 
     def called(self, now: ClusterView, *, first: bool) -> str:
-        """:attr:`call` in the cluster as it is ``now``; ``first``: it begins the plan."""
+        """Return the step's line in an exported script (see :attr:`call`).
+
+        ``now`` is the view before the step, and ``first`` is true for the first step of the plan.
+        """
         return self.commands(now)[0] if self.ends_itself else self.call.format(_Quoted(self))
 
     def touches(self) -> Touched | None:
-        """What it reads and writes; None if that is not known."""
+        """Return the resources that the step reads and writes, or None if they are unknown."""
         if self.reads is None:
             return None
         return frozenset(one.format(self) for one in self.reads), frozenset(one.format(self) for one in self.writes)
 
     def after(self, view: ClusterView) -> ClusterView:
-        """The cluster as the step leaves it, as far as the next steps' commands depend on it."""
+        """Return the predicted view after the step. Only changes that affect later commands are modeled."""
         return view
 
     def undo(self, view: ClusterView) -> str:
-        """How to take the step back, or why that can't be done."""
+        """Return rollback instructions, or the reason why the step cannot be rolled back."""
         return self.undone.format(self)
 
     def satisfied(self, view: ClusterView) -> bool:
-        """Whether there is nothing (left) to do. This makes an interrupted run go on from the state of the cluster."""
+        """Return whether the step has no work left. This lets an interrupted run resume from the cluster's state."""
         return False
 
     def idle(self, view: ClusterView, files: Callable[[str], NodeFiles]) -> bool:
-        """Whether it would change nothing. ``files`` returns the files on a node, which no view has."""
+        """Return whether the step would change nothing. ``files`` returns a node's files, which the view does not
+        contain.
+        """
         return self.read_only or self.satisfied(view)
 
     def blocked(self, view: ClusterView) -> Problem | None:
-        """The precondition: why the step may not be taken now."""
+        """Check the precondition. Return the problem that blocks the step, or None if the step may run."""
         return None
 
     def act(self, executor: Executor, view: ClusterView) -> Reply | None:
-        """Do it; returns what the command answered, if it answered."""
+        """Perform the action, and return the command's reply if there is one."""
         return None
 
     def accepted(self, reply: Reply, todo: str, why: str = "") -> Reply:
-        """``reply`` to what :meth:`act` has asked for. Raises :class:`StepFailed` if it was refused."""
+        """Return ``reply`` if the command succeeded, and raise :class:`StepFailed` otherwise."""
         if not reply.ok:
             raise StepFailed(f"{self.title}: {reply.text}", why=why, todo=todo)
         return reply
 
     def pending(self, view: ClusterView) -> str | None:
-        """The "done when": None if the step is done, else what is still awaited."""
+        """Return None if the step is complete, or else a description of what it is waiting for."""
         return None
 
     def tend(self, executor: Executor, view: ClusterView) -> None:
-        """Called at each look while something is still awaited, for steps that must act meanwhile. If it fails, the
-        step goes on."""
+        """Perform any action that is needed while the step is waiting.
+
+        The runner calls this at each poll, so an action that had no effect is tried again. An exception ends the wait.
+        """
 
     def impact(self, forecast: Forecast) -> Impact:
-        """What the step does to quorum."""
+        """Return the forecast quorum state during and after the step."""
         return Impact(forecast, forecast)
 
     def as_dict(self) -> dict[str, Any]:
-        """The step as plain data; :func:`from_dict` reads it back."""
+        """Return the step as JSON-compatible data. :func:`from_dict` is the inverse."""
         given = ((one, getattr(self, one.name)) for one in fields(self))
         values = {one.name: _plain(value) for one, value in given if not one.metadata or value != one.default}
         return {"step": type(self).__name__, **values}
 
 
 class Goal(Step):
-    """A step that is skipped where its "done when" holds already."""
+    """A step that is skipped if its completion condition already holds."""
 
     def satisfied(self, view: ClusterView) -> bool:
         return self.pending(view) is None
 
 
 class Removal(Step):
-    """A step that takes the server at ``address`` out of ``database``."""
+    """A step that removes the server at ``address`` from ``database``."""
 
     database: Database
     address: str
@@ -202,8 +215,11 @@ class Removal(Step):
 
 
 def later(default: Any) -> Any:
-    """A field that steps did not have when plans were first saved. While it has its ``default`` it is left out of the
-    saved data, so that old plans can be read and keep their digests."""
+    """Declare a field that was added after plans were first saved.
+
+    The field is omitted from the saved data while it has its ``default``, so old plans still load and keep their
+    digests.
+    """
     return field(default=default, metadata={"later": True})
 
 
@@ -214,9 +230,9 @@ def _plain(value: Any) -> Any:
 
 
 def from_dict(data: Mapping[str, Any]) -> Step:
-    """Read a step back from :meth:`Step.as_dict`.
+    """Create a step from the output of :meth:`Step.as_dict`.
 
-    Raises ValueError for an unknown step or parameters that do not fit.
+    Raise ValueError if the step is unknown, or if a parameter is missing or unexpected.
     """
     name = data.get("step")
     if not isinstance(name, str) or name not in REGISTRY:

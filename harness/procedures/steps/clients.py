@@ -1,8 +1,9 @@
-"""Guarded steps about the workloads that connect to ovn-central: their pods get the new addresses by a restart.
+"""Guarded steps for the clients of ovn-central, whose pods must restart to use new addresses.
 
-One of them, kube-ovn-monitor, runs on a member's node and has its database files. After six looks, 30 s apart, at a
-damaged database it runs ``restore-ovn-nb-db.sh``, which puts a copy of nb without raft in the place of nb's file
-(Kube-OVN: pkg/ovnmonitor/exporter.go, ``exportOvnDBStatusGauge``). Taking a node's label away does not move it.
+One client, kube-ovn-monitor, runs on a member's node and has access to its database files. If it finds a damaged
+database in six checks, 30 s apart, it runs ``restore-ovn-nb-db.sh``. That script replaces the nb file with a standalone
+copy (Kube-OVN: pkg/ovnmonitor/exporter.go, ``exportOvnDBStatusGauge``). Removing the node's label does not move the
+monitor's pod.
 """
 
 from __future__ import annotations
@@ -20,16 +21,18 @@ from harness.procedures.steps.base import Goal, Step, later
 from harness.util.quoting import word
 
 SECONDS = 30.0
-"""Seconds for the restart of one lot of agents: removal, start and first probe."""
+"""The estimated seconds to restart one batch of DaemonSet pods, including deletion, startup and the first probe."""
 
 
 @dataclass(frozen=True)
 class RestartOutdated(Goal):
     """Restart the pods of a DaemonSet that still have the old addresses, ``at_once`` nodes at a time.
 
-    Does for OnDelete what a rolling update does by itself, and goes on past a node that is down, where a rolling update
-    stops. A rolling update that is under way is only watched: ``ovs-ovn`` has one since
-    Kube-OVN v1.12.1, and deleting its pods too would restart every node twice.
+    This emulates a rolling update for the OnDelete strategy. Unlike a rolling update, it continues past a node that is
+    down.
+
+    If a rolling update is in progress, the step only waits for it, because also deleting the pods would restart every
+    node twice. ``ovs-ovn`` uses rolling updates since Kube-OVN v1.12.1.
     """
 
     workload: str
@@ -46,9 +49,12 @@ class RestartOutdated(Goal):
         return f"restart {self.workload} {f'{self.at_once} at a time' if self.at_once > 1 else 'one by one'}"
 
     def commands(self, view: ClusterView) -> tuple[str, ...]:
-        """A rolling update goes on by itself while all nodes are up. Else the pods are deleted node by node: no rollout
-        ends while a node is down, and with ``maxUnavailable: 1`` it does not even begin (Kubernetes,
-        pkg/controller/daemon/update.go)."""
+        """Return a command that waits for the rolling update if all nodes are up, or else commands that delete the
+        pods.
+
+        A rollout cannot finish while a node is down. With ``maxUnavailable: 1`` it does not even start (Kubernetes,
+        pkg/controller/daemon/update.go).
+        """
         workload, where = view.workload(self.workload), f"-n {word(view.namespace)}"
         status = f"kubectl rollout status {word(f'daemonset/{self.workload}')} {where}"
         seconds = self.seconds(view, workload) if workload is not None else 0.0
@@ -86,7 +92,8 @@ class RestartOutdated(Goal):
             return None
         if left := _outdated(view, self.workload):
             return f"pod {left[0].name} has the old addresses"
-        if not (pods := view.pods_of(workload.app)) and workload.replicas:  # of a file that lacks them nothing follows
+        # An input file that omits the pods does not prove that they were restarted.
+        if not (pods := view.pods_of(workload.app)) and workload.replicas:
             return f"no pod of {self.workload} is listed"
         return next((f"pod {pod.name} is not Ready" for pod in pods if on_live_node(view, pod) and not pod.ready), None)
 
@@ -111,11 +118,16 @@ class RestartOutdated(Goal):
             executor.wait(lambda: self._is_back(executor, left, workload.app), self.deadline, what)
 
     def _watch(self, executor: Executor) -> None:
-        """Wait as long as the rollout makes progress, and no node is down: a thousand nodes take hours, and the
-        deadline is for one."""
+        """Wait while the rollout makes progress and all nodes are up.
+
+        The deadline applies to each unit of progress, because a rollout on a thousand nodes takes hours.
+        """
 
         def progress() -> tuple[int, int]:
-            """Old pods that it can still replace, and new ones by the status: in a big cluster only that tells."""
+            """Return the number of replaceable outdated pods, and the number of updated pods in the workload's status.
+
+            In a large cluster, only the status shows progress.
+            """
             workload = (view := executor.view()).workload(self.workload)
             old = 0 if _has_node_down(view) else len(_outdated(view, self.workload))
             return old, workload.updated if workload else 0
@@ -125,7 +137,7 @@ class RestartOutdated(Goal):
             executor.wait(lambda: (now := progress())[0] < before[0] or now[1] > before[1], self.deadline, what)
 
     def _is_back(self, executor: Executor, pods: Sequence[Pod], app: str) -> bool:
-        """Whether each of these pods on a live node has a successor that is Ready."""
+        """Return whether each of ``pods`` on a Ready node has been replaced by a Ready pod."""
         view = executor.view()
         live = {pod.node for pod in pods if (node := view.node(pod.node or "")) is not None and node.ready}
         here, gone = [pod for pod in view.pods_of(app) if pod.node in live], {pod.name for pod in pods}
@@ -134,9 +146,9 @@ class RestartOutdated(Goal):
 
 @dataclass(frozen=True)
 class AwaitClients(Step):
-    """Wait until every pod of a Deployment on a live node has the new addresses and is Ready.
+    """Wait until every pod of a Deployment on a Ready node has the new addresses and is Ready.
 
-    ``rollout status`` would wait for the pod of a dead node too, for ever.
+    ``rollout status`` is not suitable, because it would wait forever for a pod on a node that is down.
     """
 
     workload: str
@@ -170,40 +182,40 @@ def _has_node_down(view: ClusterView) -> bool:
 
 
 def _outdated(view: ClusterView, name: str) -> list[Pod]:
-    """That workload's pods on live nodes that were made with the old addresses."""
+    """Return the workload's pods on Ready nodes that still have the old addresses."""
     workload = view.workload(name)
     return [pod for pod in rollout_order.outdated(view, workload) if on_live_node(view, pod)] if workload else []
 
 
 def may_be_down(view: ClusterView) -> bool:
-    """Whether a member does not answer: its node may be down, which Kubernetes says after 40 seconds only."""
+    """Return whether a member is unresponsive. Its node may be down, which Kubernetes reports only after 40 seconds."""
     return any(set(health.member_hosts(view, db)) - health.running_hosts(view, db) for db in DATABASES)
 
 
 def on_live_node(view: ClusterView, pod: Pod) -> bool:
-    """Whether the pod is bound to a node that Kubernetes hears from.
+    """Return whether the pod is bound to a Ready node.
 
-    A listing of nodes may have only some of them (``-l kube-ovn/role=master``). For the others the pod tells: it is not
-    Ready once its node is silent.
+    The input may list only some nodes (``-l kube-ovn/role=master``). For any other node, use the pod's readiness,
+    because a pod becomes NotReady when its node is unresponsive.
     """
     node = view.node(pod.node or "")
     return node.ready if node is not None else pod.node is not None and pod.ready
 
 
 def may_run(view: ClusterView) -> bool:
-    """Whether there is a kube-ovn-monitor, or nobody has told."""
+    """Return whether kube-ovn-monitor exists, or may exist because the input does not list the clients."""
     return view.workload(MONITOR) is not None or not view.knows(Fact.CLIENTS)
 
 
 def moved(view: ClusterView, node: str) -> tuple[Step, ...]:
-    """The step that takes it off ``node``, which ovn-central leaves; none if it is known not to be there."""
+    """Return the step that moves kube-ovn-monitor off the old node, unless the monitor is known not to run there."""
     there = any(pod.node == node for pod in view.pods_of(MONITOR))
     return (MoveMonitor(node),) if there or not view.knows(Fact.CLIENTS) else ()
 
 
 @dataclass(frozen=True)
 class ScaleMonitor(Step):
-    """Stop kube-ovn-monitor (0 replicas), or start it again. Where there is none, nothing is done."""
+    """Stop kube-ovn-monitor by scaling it to 0, or start it again. Do nothing if it is not installed."""
 
     replicas: int
     done = "it has {0.replicas} replicas, or there is none"
@@ -233,8 +245,10 @@ class ScaleMonitor(Step):
 
 @dataclass(frozen=True)
 class MoveMonitor(Step):
-    """Delete the pod of kube-ovn-monitor on a node that ovn-central has left: it has no database to watch there, and
-    its Deployment makes another on a member's node."""
+    """Delete the kube-ovn-monitor pod on a node that no longer runs ovn-central.
+
+    The pod has no database to monitor there, and its Deployment re-creates it on a member's node.
+    """
 
     node: str
     heading = "move kube-ovn-monitor off {0.node}"

@@ -1,4 +1,4 @@
-"""What an operator types: lines that several steps share. Whatever came from outside is quoted here."""
+"""Build the shell commands that several steps share. Values from external input are quoted here."""
 
 from __future__ import annotations
 
@@ -10,96 +10,107 @@ from harness.procedures.steps.kubectl_ko import leader_label
 from harness.util.quoting import Expression, clean, only_on, word
 
 BEFORE_COST = r'kubectl version | grep -Eq "Server.*v1\.(1[0-9]|2[01])\."'
-"""Whether the API server is older than 1.22; all releases of kubectl print its version in that line."""
+"""A shell test for an API server older than 1.22. The pattern matches the output of every kubectl release."""
 
 
 def placeholder(text: str) -> Expression:
-    """Something that the reader fills in."""
+    """Return a placeholder that the operator must fill in."""
     return Expression(f"<{text}>")
 
 
 def in_pod(view: ClusterView, pod: str, command: str) -> str:
-    """``command`` in an ovn-central pod."""
+    """Return a command that runs ``command`` in an ovn-central pod."""
     return f"kubectl exec -n {word(view.namespace)} {word(pod)} -c {CENTRAL} -- {command}"
 
 
 def on_node(node: str, address: str, command: str) -> str:
-    """``command`` for a shell of ``node``, where alone it does anything."""
+    """Return ``command`` with a guard, so that it has an effect only when it is run on ``node``."""
     return f"{only_on(address, command)}  # on {clean(node)}"
 
 
 def set_aside(directory: str, *databases: Database) -> str:
-    """What renames the files and saved raft headers of ``databases`` in ``directory``, as far as they are there."""
+    """Return a command that renames any existing files and saved Raft headers of ``databases`` in ``directory``."""
     names = " ".join(name for database in databases for name in (database.file, database.header))
     return f"cd {directory} && for f in {names}; do [ ! -e $f ] || mv $f $f.aside-$(date +%s); done"
 
 
 def pod_on(view: ClusterView, node: str) -> str:
-    """The name of ovn-central's pod on ``node``."""
+    """Return the name of the ovn-central pod on ``node``, or a placeholder if there is none."""
     pod = view.central_pod(node)
     return pod.name if pod is not None else placeholder("ITS POD")
 
 
 def leader_pod(view: ClusterView, database: Database) -> str:
-    """The name of the pod that leads ``database``."""
+    """Return the name of the pod that runs the leader of ``database``, or a placeholder if it is unknown."""
     pair = view.leader(database)
     leads = (pod.name for pod in view.pods_of(CENTRAL) if pair is not None and pod.node == pair[0])
     return next(leads, placeholder("LEADER POD"))
 
 
 def status(view: ClusterView, pod: str, database: Database) -> str:
-    """A server's own status."""
+    """Return a command that prints the ``cluster/status`` of the server in ``pod``."""
     return in_pod(view, pod, f"ovn-appctl -t {database.control} cluster/status {database.schema}")
 
 
 def in_each_pod(namespace: str, command: str) -> str:
-    """``command`` for each ovn-central pod, ``$p``."""
+    """Return a shell loop that runs ``command`` once for each ovn-central pod, with the pod's name in ``$p``."""
     return f"for p in $(kubectl get pod -n {word(namespace)} -l app={CENTRAL} -o name); do {command}; done"
 
 
 def every_status(database: Database, namespace: str) -> str:
-    """What prints the status of each server below ``pod/NAME nb``, so that an error says whose it is."""
+    """Return a command that prints each server's status under a heading such as ``pod/NAME nb``.
+
+    The heading identifies the server even if the query fails.
+    """
     asked = f"ovn-appctl -t {database.control} cluster/status {database.schema}"
     return in_each_pod(namespace, f'echo "$p {database}"; kubectl exec -n {word(namespace)} $p -c {CENTRAL} -- {asked}')
 
 
 def storage_line(view: ClusterView, database: Database, name: str, pod: str) -> str:
-    """What prints ``NAME nb status: ok``: the state of the storage of the server in ``pod``, said so that it can be
-    read without the command."""
+    """Return a command that prints the storage status of the server in ``pod``, such as ``NAME nb status: ok``.
+
+    The prefix lets the output be parsed without the command.
+    """
     asked = f"ovn-appctl -t {database.control} ovsdb-server/get-db-storage-status {database.schema}"
     return f'echo "{name} {database} $({in_pod(view, pod, asked)})"'
 
 
 def hand_over(view: ClusterView, pod: str, database: Database) -> str:
-    """Let the server in ``pod`` give its leadership away. One that does not lead ignores it (ovsdb/raft.c,
-    ``raft_notify_snapshot_recommended()``), so the line can be typed whichever server leads."""
+    """Return a command that makes the server in ``pod`` transfer leadership.
+
+    A server that is not the leader ignores it (ovsdb/raft.c, ``raft_notify_snapshot_recommended()``), so the command is
+    safe to run on any server.
+    """
     return in_pod(view, pod, f"ovn-appctl -t {database.control} cluster/failure-test transfer-leadership")
 
 
 def restart(view: ClusterView, pod: str, kept: Sequence[Database]) -> str:
-    """Delete ``pod``, whose Deployment makes another. Servers of the databases ``kept`` start from their files again,
-    which must be their own: kube-ovn-monitor may have put copies without raft in their place."""
+    """Return a command that deletes ``pod``, so that its Deployment re-creates it.
+
+    The servers of the databases in ``kept`` restart from their existing files. The command first verifies that these
+    are clustered files, because kube-ovn-monitor may have replaced them with standalone copies.
+    """
     own = [in_pod(view, pod, f"ovsdb-tool db-is-clustered /etc/ovn/{database.file}") for database in kept]
     return " && ".join((*own, f"kubectl delete pod -n {word(view.namespace)} {word(pod)}"))
 
 
 def listed_on(view: ClusterView, node: str) -> str:
-    """The ovn-central pods on a node."""
+    """Return a command that lists the ovn-central pods on ``node``."""
     where = f"--field-selector spec.nodeName={word(node)} -l app={CENTRAL}"
     return f"kubectl get pod -n {word(view.namespace)} -o wide {where}"
 
 
 def rollout(view: ClusterView, verb: str, workload: str) -> str:
-    """``kubectl rollout`` of a Deployment."""
+    """Return a ``kubectl rollout`` command for a Deployment."""
     return f"kubectl rollout {verb} {word(f'deployment/{workload}')} -n {word(view.namespace)}"
 
 
 def by_plugin(view: ClusterView, database: Database, verb: str) -> str:
-    """``kubectl ko nb|sb status``, ``kick ID`` or ``backup``.
+    """Return ``kubectl ko nb|sb status``, ``kick ID`` or ``backup``, or an equivalent if the plugin cannot be used.
 
-    The plugin looks into kube-system (its KUBE_OVN_NS names another, which releases before v1.16 heed in part only):
-    elsewhere the line does itself what the plugin would, in the pod that it would choose. So it does without clients of
-    the databases, for the plugin wants a kube-ovn-cni pod.
+    The plugin assumes the kube-system namespace. KUBE_OVN_NS overrides that, but releases before v1.16 honor it only
+    partially. The plugin also requires a kube-ovn-cni pod, which a cluster without database clients lacks. In both
+    cases, the command runs directly in the pod that the plugin would select.
     """
     has_clients = not view.knows(Fact.CLIENTS) or any("OVN_DB_IPS" in one.env for one in view.workloads)
     if view.namespace == "kube-system" and has_clients:
@@ -113,10 +124,11 @@ def by_plugin(view: ClusterView, database: Database, verb: str) -> str:
 
 
 def copied_out(view: ClusterView, pod: str, database: Database, path: str) -> str:
-    """A standalone copy of the database in ``pod``, written to ``path`` here.
+    """Return a command that writes a standalone copy of the database in ``pod`` to the local file ``path``.
 
-    On its way it lies beside the database: a container may only have 1 GiB of its own, and is evicted with more
-    (Kube-OVN's charts from v1.14.30, v1.15.3 and v1.16.0 on: ``ephemeral-storage``). As much room as it takes is left.
+    The temporary copy is stored next to the database, because a pod is evicted if the container uses more than 1 GiB of
+    ``ephemeral-storage`` (Kube-OVN's charts from v1.14.30, v1.15.3 and v1.16.0). The command requires free space of
+    twice the database's size, so that the copy leaves as much space as it uses.
     """
     room = f'[ "$(df -B 2K --output=avail . | tail -n 1)" -lt "$(du -k {database.file} | cut -f 1)" ]'
     copy = f"cd /etc/ovn; if {room}; then echo no room for a copy; exit 1; fi >&2; "
@@ -127,7 +139,7 @@ def copied_out(view: ClusterView, pod: str, database: Database, path: str) -> st
 
 
 def look_until(view: ClusterView, words: str) -> str:
-    """Both databases' status, and what to see there before the next line."""
+    """Return a command that prints the status of both databases, with the condition to wait for as a comment."""
     return f"{'; '.join(by_plugin(view, database, 'status') for database in DATABASES)}  # until {clean(words)}"
 
 
@@ -137,19 +149,21 @@ def _cost(view: ClusterView, pod: str, cost: int) -> str:
 
 
 def keep_for_last(view: ClusterView, mine: Pod, older: Sequence[Pod]) -> tuple[str, ...]:
-    """The lines that make a rollout delete ``mine`` last; ``older`` are the pods that would otherwise go later, where
-    deletion costs do not count."""
+    """Return the commands that make a rollout delete the pod ``mine`` last.
+
+    ``older`` lists the pods that would be deleted after it if Kubernetes does not support deletion costs.
+    """
     found = []
     either = not rollout_order.has_deletion_cost(view) and rollout_order.may_have_deletion_cost(view)
     if rollout_order.may_have_deletion_cost(view):
-        if not view.knows(Fact.READY_SINCE):  # from a table, which has no annotations either
+        if not view.knows(Fact.READY_SINCE):  # The input is a table, which also omits any existing annotations.
             pods = f"kubectl annotate pod -n {word(view.namespace)} -l app={CENTRAL}"
             found.append(f"{pods} {rollout_order.DELETION_COST}-")
         found.append(_cost(view, mine.name, rollout_order.cost_to_keep(view, mine)))
     if rollout_order.has_deletion_cost(view):
         return tuple(found)
     namespace = word(view.namespace)
-    for pod in older:  # the longest Ready first, so that the list stays right while it is worked off
+    for pod in older:  # Restart the longest-Ready pod first, so that the order of the rest stays valid.
         delete = f"kubectl delete pod -n {namespace} {word(pod.name)}"
         if either:
             found.append(f"if {BEFORE_COST}; then {delete}; fi  # only Kubernetes before 1.22 needs it")
@@ -162,10 +176,15 @@ def keep_for_last(view: ClusterView, mine: Pod, older: Sequence[Pod]) -> tuple[s
 
 
 def roll(view: ClusterView, victim: Pod | None, node: Node | None, newcomer: str) -> tuple[str, ...]:
-    """Let a paused rollout replace ``victim`` (None: not known yet) and hold it again. ``node`` gets the new pod, which
-    is awaited; None: none does, or it is not known. ``newcomer``: the address that votes when it is there.
+    """Return the commands that resume a paused rollout until it has replaced one pod, and then pause it again.
 
-    The next pod is deleted half a minute after the new one is Ready (minReadySeconds), so the pause never comes late.
+    The rollout deletes the next pod only 30 seconds after the new pod is Ready (minReadySeconds), which leaves time for
+    the pause.
+
+    Args:
+        victim: The pod to replace, or None if it is not known yet.
+        node: The node on which to wait for the new pod, or None if there is none or it is unknown.
+        newcomer: The address that becomes a voter when the new pod starts, if any.
     """
     found = []
     if not newcomer and victim is not None and victim.ready:
@@ -178,11 +197,12 @@ def roll(view: ClusterView, victim: Pod | None, node: Node | None, newcomer: str
     if newcomer and node is not None:
         return (*found, f"{resume} && {_until_ready(view, node, transfer)}; {pause}")
     home = view.node(victim.node) if victim is not None and victim.node is not None else None
-    if victim is None or victim.node is None or (home is not None and home.ready):  # a dead node's pod does not go
+    # A pod on a node that is down never finishes terminating, so that case is handled separately.
+    if victim is None or victim.node is None or (home is not None and home.ready):
         where = f"-n {word(view.namespace)}"
         status = f"kubectl rollout status deployment/{CENTRAL} {where} --watch=false"
         listed = f"kubectl get pod {where} -l app={CENTRAL} -o name"
-        # Until a new pod is listed: the old one may stay listed as Terminating for longer than minReadySeconds.
+        # Wait for a new pod to appear, because the old pod may stay Terminating for longer than minReadySeconds.
         one_comes = f'while ! {listed} | grep -vxF "$pods" && {status} | grep Waiting; do sleep 2; done'
         found += [f"pods=$({listed})", f"{resume} && {one_comes}; {pause}"]
     else:

@@ -1,7 +1,7 @@
-"""The steps of the documentation's page, each as the page types it.
+"""Steps that run the commands of the Kube-OVN documentation exactly as written.
 
-They do what the command does and no more: no check before, no wait after, except where the page itself looks or waits
-(a status after a kick, ``rollout status``).
+They have no safety checks, and they wait only where the documentation does, such as for the status after a kick or for
+``rollout status``.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ from harness.util.quoting import setting, word
 
 @dataclass(frozen=True)
 class ListPods(Step):
-    """The page's first look: which ovn-central pod is on which node, and the node's address."""
+    """List the ovn-central pods with their nodes and addresses. This is the first documented step."""
 
     read_only: ClassVar[bool] = True
     heading = "list the pods"
@@ -34,7 +34,7 @@ class ListPods(Step):
 
 @dataclass(frozen=True)
 class _Status(Step):
-    """A step that types ``kubectl ko nb|sb status``."""
+    """A step that runs ``kubectl ko nb|sb status``."""
 
     database: Database
     read_only: ClassVar[bool] = True
@@ -45,7 +45,7 @@ class _Status(Step):
 
 @dataclass(frozen=True)
 class ShowStatus(_Status):
-    """``kubectl ko nb|sb status``: read, to find the id of the node at ``address``."""
+    """Run ``kubectl ko nb|sb status`` to find the server ID of the node to remove."""
 
     heading = "show {0.database} status"
     done = "you know the id in {0.database} of the server at the node's address"
@@ -57,11 +57,11 @@ class ShowStatus(_Status):
 
 @dataclass(frozen=True)
 class Kick(Removal):
-    """``kubectl ko nb|sb kick ID``, with the id that the status shows for the node's address.
+    """Run ``kubectl ko nb|sb kick ID`` with the ID that the status shows for the node's address.
 
-    ``kubectl ko`` runs it in the pod labelled as that database's leader, and waits for nothing. It
-    finds no leader while that pod is not Ready, as when the kicked node still leads the other database: the reader
-    types it again.
+    The plugin runs the command in the pod that is labeled as the database's leader, and does not wait for the result.
+    It finds no leader while that pod is not Ready, for example if the kicked node still leads the other database. The
+    step then retries, as an operator would.
     """
 
     database: Database
@@ -72,8 +72,10 @@ class Kick(Removal):
     done = "the answer is `started removal` or `sent removal request to leader`; neither means that it is done"
 
     def server(self, view: ClusterView) -> str | None:
-        """What a reader types: the four-digit id that the status shows for the node's address, or that address where
-        two servers show the same digits (OVSDB knows none of the two by them)."""
+        """Return the four-digit server ID that the status shows for the node's address, or None if it is not listed.
+
+        If two servers share these digits, return the address instead, because OVSDB rejects an ambiguous ID.
+        """
         pair = view.leader(self.database)
         status = kubectl_ko.labelled_status(view, self.database) or (pair[1] if pair is not None else None)
         entries = status.entry_at(self.address) if status is not None else ()
@@ -107,7 +109,7 @@ class Kick(Removal):
 
 @dataclass(frozen=True)
 class ConfirmKicked(_Status):
-    """``kubectl ko nb|sb status`` once more: the page's reader looks until the server is gone from the list."""
+    """Repeat ``kubectl ko nb|sb status`` until the kicked server is no longer listed."""
 
     address: str
     safe_point: ClassVar[bool] = False
@@ -126,7 +128,10 @@ class ConfirmKicked(_Status):
 
 @dataclass(frozen=True)
 class ConfirmJoined(_Status):
-    """A script's ``until kubectl ko nb|sb status | grep -q ADDRESS``: the newcomer is in the list, caught up or not."""
+    """Wait until the new node is listed, as ``until kubectl ko nb|sb status | grep -q ADDRESS`` does in a script.
+
+    The server may not have caught up yet.
+    """
 
     address: str
     heading = "wait for {0.address} in {0.database}"
@@ -140,7 +145,7 @@ class ConfirmJoined(_Status):
 
 @dataclass(frozen=True)
 class CheckStatus(_Status):
-    """The page's look at a database before a node goes in: the leader's status, with a leader in it."""
+    """Check that the database has a leader, as the documentation does before adding a node."""
 
     heading = "check {0.database} status"
     done = "{0.database} has a leader, and every server answers"
@@ -152,7 +157,7 @@ class CheckStatus(_Status):
 
 @dataclass(frozen=True)
 class Label(Step):
-    """``kubectl label node``: set the ovn-central label."""
+    """Set the ovn-central label with ``kubectl label node``."""
 
     node: str
     key: str
@@ -189,7 +194,7 @@ class Label(Step):
 
 @dataclass(frozen=True)
 class Unlabel(Step):
-    """``kubectl label node NODE KEY-``: evicts nothing."""
+    """Remove a label with ``kubectl label node NODE KEY-``. This does not evict any pod."""
 
     node: str
     key: str
@@ -223,7 +228,7 @@ class Unlabel(Step):
 
 @dataclass(frozen=True)
 class Scale(Step):
-    """``kubectl scale deployment``. Which pod goes is the ReplicaSet's choice, not ours."""
+    """Run ``kubectl scale deployment``. When scaling down, the ReplicaSet chooses which pod to delete."""
 
     workload: str
     replicas: int
@@ -267,9 +272,9 @@ class Scale(Step):
 
 @dataclass(frozen=True)
 class SetEnv(Step):
-    """``kubectl set env``: starts a rollout, unless the workload is paused or its strategy is OnDelete.
+    """Run ``kubectl set env``, which starts a rollout unless the workload is paused or uses the OnDelete strategy.
 
-    ``restarts_members``: the rollout that follows takes ovn-central's pods down one after the other.
+    ``restarts_members`` means that the rollout restarts the ovn-central pods one at a time.
     """
 
     kind: str
@@ -315,7 +320,9 @@ class SetEnv(Step):
         return with_workload(view, replace(before, env={**before.env, self.variable: self.value}))
 
     def touches(self) -> Touched:
-        """A change of ovn-central's own list restarts members, unless the rollout is paused."""
+        """Return the resources that the step reads and writes. Changing ovn-central restarts members unless it is
+        paused.
+        """
         written = frozenset({f"env {self.workload}", f"pods {self.workload}"})
         if self.workload != CENTRAL:
             return frozenset(), written
@@ -332,9 +339,9 @@ class SetEnv(Step):
 
 @dataclass(frozen=True)
 class RolloutStatus(Step):
-    """``kubectl rollout status``: waits for pods, and says nothing about raft.
+    """Run ``kubectl rollout status``, which waits for the pods but does not check Raft.
 
-    ``restarts_members``: ovn-central's pods go down one after the other while it waits.
+    ``restarts_members`` means that the ovn-central pods restart one at a time during the wait.
     """
 
     kind: str
@@ -369,7 +376,7 @@ class RolloutStatus(Step):
 
 @dataclass(frozen=True)
 class DeletePods(Step):
-    """``kubectl delete pod -l app=...``: all of them at once; returns when kubectl would."""
+    """Delete all matching pods concurrently with ``kubectl delete pod -l app=...``, and wait as kubectl does."""
 
     app: str
     heading = "delete pods app={0.app}"
@@ -388,7 +395,7 @@ class DeletePods(Step):
 
 @dataclass(frozen=True)
 class RemoveDirectory(Step):
-    """``rm -rf`` of the database directory, typed on the node itself."""
+    """Run ``rm -rf`` on the database directory, on the node itself."""
 
     node: str
     directory: str
@@ -406,9 +413,9 @@ class RemoveDirectory(Step):
 
 @dataclass(frozen=True)
 class CheckDirectory(Step):
-    """The page's look at the newcomer's directory: if a database file lies there, remove the directory.
+    """Remove the new node's database directory if it contains a database file.
 
-    It names the two ``*_db.db`` files only, not the saved raft headers beside them.
+    Like the documentation, this checks only for the two ``*_db.db`` files and not for saved Raft headers.
     """
 
     node: str

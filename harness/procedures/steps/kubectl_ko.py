@@ -1,8 +1,10 @@
-"""What the ``kubectl ko`` plugin does for ``nb|sb status`` and ``kick``.
+"""Emulate the ``kubectl ko`` plugin's ``nb|sb status`` and ``kick`` commands.
 
-It looks for the pods labelled as leader of nb, of sb and of northd, needs all three whatever it was asked, takes the
-first of several, and runs ovn-appctl in the pod it found. They must be 1/1 Running, northd's from v1.16.0 on; since
-then it tries ten times, a second apart.
+The plugin finds the pods labeled as the leaders of nb, sb and northd, and requires all three for every command. If
+several pods match, it uses the first. It then runs ovn-appctl in the selected pod.
+
+The nb and sb pods must be 1/1 Running. From v1.16.0, this also applies to the northd pod, and the plugin tries ten
+times at one-second intervals.
 """
 
 from __future__ import annotations
@@ -18,7 +20,7 @@ TRIES = 10
 
 
 def leader_label(what: str) -> str:
-    """The label that the leader checker keeps on ovn-central's pods."""
+    """Return the label that Kube-OVN's leader checker sets on ovn-central pods for nb, sb or northd."""
     return f"ovn-{what}-leader"
 
 
@@ -32,20 +34,20 @@ def _first(view: ClusterView, what: str) -> Pod | None:
 
 
 def labelled_pod(view: ClusterView, database: Database) -> Pod | None:
-    """The pod that the plugin would run in; None while any of the three leaders is not labelled."""
+    """Return the pod that the plugin would use, or None unless it finds a pod for all three leader labels."""
     if any(_first(view, what) is None for what in LEADER_LABELS):
         return None
     return _first(view, database.value)
 
 
 def labelled_status(view: ClusterView, database: Database) -> MemberStatus | None:
-    """What ``kubectl ko nb|sb status`` shows; None if it finds no pod, or that one does not answer."""
+    """Return the status that ``kubectl ko nb|sb status`` would show, or None if it would find no responding pod."""
     pod = labelled_pod(view, database)
     return next((status for node, status in view.statuses(database) if pod is not None and node == pod.node), None)
 
 
 def _run(executor: Executor, database: Database, command: Callable[[str], Reply]) -> Reply:
-    """``command`` on the node of the pod that the plugin finds."""
+    """Call ``command`` with the node of the pod that the plugin would select."""
     try:
         tries = TRIES if plugin_waits(executor.view().versions.kube_ovn) else 1
         pod = executor.wait(lambda: labelled_pod(executor.view(), database), tries - 1, "pods labelled as leaders")
@@ -58,12 +60,12 @@ def _run(executor: Executor, database: Database, command: Callable[[str], Reply]
 
 
 def status(executor: Executor, database: Database) -> Reply:
-    """``kubectl ko nb|sb status``."""
+    """Emulate ``kubectl ko nb|sb status``."""
     reply = _run(executor, database, lambda node: executor.status_text(database, node))
-    told = "\nstatus: " in reply.text  # a simulated storage is never damaged, and says nothing
+    told = "\nstatus: " in reply.text  # Simulated storage is never damaged and reports no status.
     return Reply(reply.code, f"{reply.text.rstrip()}\nstatus: ok") if reply.ok and not told else reply
 
 
 def kick(executor: Executor, database: Database, server: str) -> Reply:
-    """``kubectl ko nb|sb kick ID``."""
+    """Emulate ``kubectl ko nb|sb kick ID``."""
     return _run(executor, database, lambda node: executor.kick(database, node, server))

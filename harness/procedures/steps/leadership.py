@@ -1,4 +1,4 @@
-"""Moves the leadership away before a member's process ends, which saves its clients an election."""
+"""Transfer leadership before a member stops, so that clients do not have to wait for an election timeout."""
 
 from __future__ import annotations
 
@@ -17,12 +17,16 @@ from harness.procedures.steps import command_lines as lines
 from harness.procedures.steps.base import Goal, Problem
 
 SETTLE = 120.0
-"""Cluster seconds that a step waits for one pod's fate to show: a removal may take a minute
-(docs/facts.md)."""
+"""The time, in cluster seconds, to wait for the outcome of a change to one pod.
+
+Removing a pod can take a minute (docs/facts.md).
+"""
 
 
 def needed(view: ClusterView, host: str) -> Problem | None:
-    """Why the server on ``host`` can't be spared for a moment; None if it can, or is no member."""
+    """Return a problem if restarting the member on ``host`` would lose quorum. Return None otherwise, or for a
+    non-member.
+    """
     for database in DATABASES:
         hosts = health.member_hosts(view, database)
         alive, needed = len((health.live_hosts(view, database) - {host}).intersection(hosts)), majority(len(hosts))
@@ -34,19 +38,24 @@ def needed(view: ClusterView, host: str) -> Problem | None:
 
 
 HANDS_OVER_WITHIN = 20.0
-"""Cluster seconds that a hand-over may take. OVSDB chooses the new leader itself, so the wanted one may never get
-it."""
+"""The timeout for a leadership transfer, in cluster seconds.
+
+OVSDB chooses the new leader, so the desired server may never be elected.
+"""
 
 
 def leader_hosts(view: ClusterView) -> dict[Database, str]:
-    """The host of each database's leader; a database without one is left out."""
+    """Return the host of each database's leader, omitting databases that have no leader."""
     pairs = ((database, view.leader(database)) for database in DATABASES)
     return {database: host_of(pair[1].address) for database, pair in pairs if pair is not None}
 
 
 def too_far_apart(hosts: Collection[str], apart: tuple[str, ...]) -> bool:
-    """Whether each of the two ``apart`` leads one database. No pod's NODE_IPS lists both, so no northd reaches both
-    leaders, and nothing gets from nb to sb."""
+    """Return whether the two hosts in ``apart`` lead one database each.
+
+    No pod's NODE_IPS lists both hosts, so no ovn-northd can reach both leaders and changes in nb do not propagate to
+    sb.
+    """
     return len(apart) == 2 and set(hosts) == set(apart)
 
 
@@ -66,7 +75,7 @@ def hand_over(
     database each, and the next pod will find the leader of nb in its NODE_IPS. A timeout is ignored, because a leader
     that stays only costs one election timeout.
     """
-    giving_way = cycle(apart)  # in turn: the same server could get it back twice
+    giving_way = cycle(apart)  # Alternate, because the same server could regain leadership repeatedly.
 
     def settled() -> bool:
         view = executor.view()
@@ -88,10 +97,10 @@ def hand_over(
 
 @dataclass(frozen=True)
 class KeepTogether(Goal):
-    """See to it that the leaver and the newcomer do not lead one database each.
+    """Ensure that the old node and the new node do not lead one database each.
 
-    While one replaces the other, no pod's NODE_IPS lists both, so no northd would reach both leaders, and nothing would
-    get from nb to sb. The newcomer gives its leadership away.
+    During a replacement, no pod's NODE_IPS lists both nodes. No ovn-northd could then reach both leaders, and changes
+    in nb would not propagate to sb. In that case, the new node transfers its leadership.
     """
 
     leaver: str

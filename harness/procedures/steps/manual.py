@@ -1,7 +1,7 @@
-"""Steps that only runbooks and Kube-OVN's page "OVN DB backup and recovery" have: draining or deleting nodes, deleting
-single pods and files, a server that leaves by itself, a chart's upgrade, converting a file, waiting by the clock.
+"""Steps that occur mainly in runbooks and in Kube-OVN's "OVN DB backup and recovery".
 
-Each does what its command does and no more. Most are supported by labs only.
+They drain or delete nodes, delete individual pods and files, make a server leave, upgrade the chart, convert a file, or
+sleep. Each step only runs its command and adds no safety checks. Most of them are supported only in labs.
 """
 
 from __future__ import annotations
@@ -21,11 +21,11 @@ from harness.procedures.steps.projection import with_central
 from harness.util.quoting import clean, word
 
 GONE = 120.0
-"""Cluster seconds in which a deleted pod must be gone; kubectl waits for it."""
+"""The timeout, in cluster seconds, for a deleted pod to disappear. kubectl also waits for this."""
 
 
 def node_commands(executor: Executor) -> NodeCommands:
-    """Raises :class:`StepFailed` for a backend that has none of them."""
+    """Return the executor's node commands. Raise :class:`StepFailed` if the backend does not support them."""
     if Capability.NODE_COMMANDS not in executor.capabilities:
         seen = f"only a lab does this, and {executor.name} is none"
         raise StepFailed(seen, todo="type the step's command yourself, or rehearse the runbook with --backend sim")
@@ -33,7 +33,7 @@ def node_commands(executor: Executor) -> NodeCommands:
 
 
 def await_gone(executor: Executor, names: tuple[str, ...], deadline: float = GONE) -> Reply:
-    """Wait until no pod has one of ``names`` any more; the answer is kubectl's."""
+    """Wait until the pods in ``names`` no longer exist, and return the output that kubectl would print."""
     what = f"{', '.join(names)} to be gone"
     executor.wait(lambda: all(pod.name not in names for pod in executor.view().pods), deadline, what)
     return Reply(0, "\n".join(f'pod "{name}" deleted' for name in names))
@@ -41,7 +41,7 @@ def await_gone(executor: Executor, names: tuple[str, ...], deadline: float = GON
 
 @dataclass(frozen=True)
 class Cordon(Step):
-    """``kubectl cordon NODE``, or ``uncordon``. ovn-central's pods tolerate the taint and still go there."""
+    """Run ``kubectl cordon NODE`` or ``uncordon``. The ovn-central pods tolerate the resulting taint."""
 
     node: str
     unschedulable: bool = True
@@ -64,7 +64,7 @@ class Cordon(Step):
 
 @dataclass(frozen=True)
 class DeletePod(Step):
-    """``kubectl delete pod``: ovn-central's on the node at ``address``; returns when it is gone."""
+    """Delete the ovn-central pod on a node with ``kubectl delete pod``, and wait until it is gone."""
 
     node: str
     address: str
@@ -93,8 +93,10 @@ class DeletePod(Step):
 
 @dataclass(frozen=True)
 class Drain(Step):
-    """``kubectl drain NODE --ignore-daemonsets``: pods are evicted. ovn-central's returns to the same node as long as
-    that has the label, because it tolerates a cordoned node."""
+    """Evict a node's pods with ``kubectl drain NODE --ignore-daemonsets``.
+
+    The ovn-central pod tolerates a cordoned node, so it returns to the same node while that node has the label.
+    """
 
     node: str
     address: str
@@ -119,7 +121,7 @@ class Drain(Step):
 
 @dataclass(frozen=True)
 class DeleteNode(Step):
-    """``kubectl delete node``: its pods are removed, and its servers stay members."""
+    """Run ``kubectl delete node``. The node's pods are removed, but its servers remain Raft members."""
 
     node: str
     address: str
@@ -141,7 +143,7 @@ class DeleteNode(Step):
 
 @dataclass(frozen=True)
 class Leave(Removal):
-    """``ovn-appctl cluster/leave`` on the server at ``address`` itself: it asks the others to remove it."""
+    """Run ``ovn-appctl cluster/leave`` on the server at ``address``, which then requests its own removal."""
 
     database: Database
     node: str
@@ -164,7 +166,7 @@ class Leave(Removal):
 
 @dataclass(frozen=True)
 class RemoveFile(Step):
-    """``mv`` or ``rm`` of one file in the databases' directory of a node; a saved raft header beside it stays."""
+    """Move or delete one file in a node's database directory. Any saved Raft header remains."""
 
     node: str
     directory: str
@@ -180,7 +182,7 @@ class RemoveFile(Step):
 
 @dataclass(frozen=True)
 class RestartRollout(Step):
-    """``kubectl rollout restart``: every pod is replaced, as many at a time as the workload allows."""
+    """Run ``kubectl rollout restart``, which replaces every pod, as many at a time as the strategy allows."""
 
     kind: str
     workload: str
@@ -200,8 +202,11 @@ class RestartRollout(Step):
 
 @dataclass(frozen=True)
 class UpgradeChart(Step):
-    """``helm upgrade`` of Kube-OVN: NODE_IPS, OVN_DB_IPS and replicas are written anew, from MASTER_NODES if that is
-    given (``addresses``), else from the nodes that have the label, by their names (charts/kube-ovn/templates)."""
+    """Run ``helm upgrade`` for Kube-OVN, which rewrites NODE_IPS, OVN_DB_IPS and the replica count.
+
+    The chart uses MASTER_NODES (``addresses``) if it is set. Otherwise it uses the labeled nodes, sorted by name
+    (charts/kube-ovn/templates).
+    """
 
     addresses: tuple[str, ...] = ()
     heading = "upgrade the chart"
@@ -227,7 +232,7 @@ class UpgradeChart(Step):
 
 @dataclass(frozen=True)
 class ConvertFile(Step):
-    """``ovsdb-tool cluster-to-standalone``: a copy without raft beside a member's file."""
+    """Create a standalone copy next to a member's file with ``ovsdb-tool cluster-to-standalone``."""
 
     database: Database
     node: str
@@ -246,7 +251,7 @@ class ConvertFile(Step):
 
 @dataclass(frozen=True)
 class UseConverted(ConvertFile):
-    """``mv`` of that copy to the place of the member's file, where the start script makes a new cluster of it."""
+    """Replace the member's file with the standalone copy, from which the start script bootstraps a new cluster."""
 
     heading = "put the converted {0.database} in place on {0.node}"
     done = "{0.database.file} is the converted copy"
@@ -261,7 +266,7 @@ class UseConverted(ConvertFile):
 
 @dataclass(frozen=True)
 class Sleep(Step):
-    """``sleep``: ``seconds`` of the cluster's time, whatever happens meanwhile."""
+    """Sleep for ``seconds`` of cluster time, regardless of the cluster's state."""
 
     seconds: float
     read_only: ClassVar[bool] = True
@@ -276,15 +281,17 @@ class Sleep(Step):
 
 
 SILENT = 1.5
-"""Election timers without a word after which a server is taken for dead."""
+"""The number of election timeouts without a message after which a server is considered dead."""
 LOOKS_FOR = 30.0
-"""Cluster seconds in which a silent server is looked for: several elections."""
+"""The time, in cluster seconds, to watch for an unresponsive server. It covers several elections."""
 
 
 @dataclass(frozen=True)
 class KickSilent(Step):
-    """Ask every server who leads, and let the leader kick a member that it has not heard from for :data:`SILENT`
-    election timers. Does nothing if all answer within :data:`LOOKS_FOR` seconds."""
+    """Find the leader, and kick each member that it has not heard from for :data:`SILENT` election timeouts.
+
+    Do nothing if no such member appears within :data:`LOOKS_FOR` seconds.
+    """
 
     database: Database
     safe_point: ClassVar[bool] = False
@@ -296,8 +303,11 @@ class KickSilent(Step):
         return (lines.in_pod(view, lines.placeholder("LEADER POD"), f"{kick} {who}"),)
 
     def silent(self, view: ClusterView) -> tuple[str, tuple[ServerEntry, ...]] | None:
-        """The leader's node, and the members that it has not heard from. None if there is no leader or no silent
-        member, or if the leader hears too few to stay leader, which even a careless script sees in its status."""
+        """Return the leader's node and the members that it has not heard from.
+
+        Return None if there is no leader or no unresponsive member. Also return None if the responsive members are not
+        a quorum, because even a careless script would notice that in the status.
+        """
         if (pair := view.leader(self.database)) is None:
             return None
         node, status = pair

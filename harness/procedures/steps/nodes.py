@@ -1,4 +1,4 @@
-"""Guarded steps about a node's files, and looks at what a procedure has made."""
+"""Guarded steps that clear a node's files and verify the results of a procedure."""
 
 from __future__ import annotations
 
@@ -19,29 +19,31 @@ from harness.procedures.steps.repair import refuse_last_copy
 from harness.util.quoting import clean, word
 
 BOOTS_WITHIN = 120.0
-"""Cluster seconds that a node which does not answer gets; after that its files are left alone."""
+"""The time, in cluster seconds, to wait for an unresponsive node before leaving its files in place."""
 
 SHOWS = 10.0
-"""Cluster seconds after which the effect of somebody's command can be seen."""
+"""The time, in cluster seconds, until the effect of another client's command is visible."""
 
 
 def is_up(view: ClusterView, name: str) -> bool:
-    """Whether there is such a node, and Kubernetes hears from it."""
+    """Return whether the node exists and is Ready."""
     return any(node.name == name and node.ready for node in view.nodes)
 
 
 def member_in(view: ClusterView, host: str) -> list[str]:
-    """The databases whose leader has a server at ``host``, or that have no leader to ask."""
+    """Return the databases that may have ``host`` as a member, because the leader lists it or there is no leader."""
     return [str(db) for db in DATABASES if (pair := view.leader(db)) is None or pair[1].entry_at(host)]
 
 
 @dataclass(frozen=True)
 class ClearFiles(Step):
-    """Rename the databases *and* the saved raft headers of a node that is no member of either database any more.
-    Nothing is deleted: where the commands are typed, nobody compares these files with the leader's.
+    """Rename the database files and the saved Raft headers on a node that is not a member of either database.
 
-    A node that does not answer gets two minutes, for it may be booting; then it is left alone, and the step's reply
-    says that its files must go before it is labelled again.
+    Nothing is deleted, because the files are not compared with the leader's when an operator runs the commands
+    manually.
+
+    The step waits two minutes for an unresponsive node, which may be booting. It then skips the node, and reports that
+    the files must be cleared before the node is labeled again.
     """
 
     node: str
@@ -103,8 +105,7 @@ class ClearFiles(Step):
 
 @dataclass(frozen=True)
 class AwaitPodOn(Goal):
-    """Wait until ovn-central has a pod on the newcomer's node. It may restart again and again, as its address is not
-    listed yet."""
+    """Wait until the new node has an ovn-central pod. The pod may crash-loop, because its address is not listed yet."""
 
     node: str
     deadline: ClassVar[float] = 120.0
@@ -126,8 +127,10 @@ class AwaitPodOn(Goal):
 
 @dataclass(frozen=True)
 class ConfirmAddresses(Step):
-    """Check that NODE_IPS still is what this procedure has set, and that all listed addresses are members. Automation
-    that puts it back would bring a leaver in again, or lock a newcomer out, at any later restart."""
+    """Check that NODE_IPS still has the value that the procedure set, and that every listed address is a member.
+
+    If automation reverted the value, a later restart would add the old node again or exclude the new node.
+    """
 
     addresses: tuple[str, ...]
     deadline: ClassVar[float] = 60.0
@@ -162,11 +165,10 @@ class ConfirmAddresses(Step):
 
 @dataclass(frozen=True)
 class ConfirmEnd(ConfirmAddresses):
-    """The last look: NODE_IPS, OVN_DB_IPS of all workloads, replicas, members and labels are as this procedure has set
-    them.
+    """Verify the final state: NODE_IPS, OVN_DB_IPS of all workloads, the replica count, the members and the labels.
 
-    A chart's upgrade or an install script may have put some of them back, and automation may have kicked a member
-    (ovn-kubernetes #1747). It waits a little first, because effects of commands take a moment to show.
+    A chart upgrade or an install script may have reverted some of them, and automation may have kicked a member
+    (ovn-kubernetes #1747). The step waits briefly first, because such changes take time to become visible.
     """
 
     heading = "confirm addresses, replicas and labels"
@@ -186,7 +188,8 @@ class ConfirmEnd(ConfirmAddresses):
 
     def commands(self, view: ClusterView) -> tuple[str, ...]:
         found = [*super().commands(view)]
-        if not view.knows(Fact.CLIENTS):  # there may be more than the plan has changed: ovn-ic-controller, ovs-ovn-dpdk
+        # There may be clients that the plan did not update, such as ovn-ic-controller or ovs-ovn-dpdk.
+        if not view.knows(Fact.CLIENTS):
             own = '{.metadata.name}: {.spec.template.spec.containers[*].env[?(@.name=="OVN_DB_IPS")].value}{"\\n"}'
             form = f"jsonpath='{{range .items[*]}}{own}{{end}}'"
             look = f"kubectl get deployment,daemonset -n {word(view.namespace)} -o {form}"

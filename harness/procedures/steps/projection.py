@@ -1,8 +1,7 @@
-"""The cluster as it will be before each step of a plan, as far as the earlier steps determine it.
+"""Predict the cluster view before each step of a plan from the effects of the earlier steps.
 
-A plan's commands are typed later than the plan is made, when earlier steps have replaced pods. So pods are named by
-their nodes here, and the next pod of a rollout is chosen among the pods that exist by then. What servers report about
-themselves is left as it was.
+By the time a command runs, earlier steps may have replaced pods. The predicted views therefore identify pods by node,
+and select a rollout's next pod from the pods that will exist then. The servers' status reports are not updated.
 """
 
 from __future__ import annotations
@@ -16,7 +15,7 @@ from harness.util.quoting import Expression
 
 
 def foreseen(steps: Iterable[Step], view: ClusterView) -> Iterator[ClusterView]:
-    """``view`` as it will be before each step."""
+    """Yield the predicted view before each step."""
     pods = view.pods_of(CENTRAL)
     view = with_central(view, (pod if pod.node is None else replace(pod, name=pod_on(pod.node)) for pod in pods))
     for step in steps:
@@ -30,17 +29,17 @@ def pod_on(node: str) -> Expression:
 
 
 def with_central(view: ClusterView, pods: Iterable[Pod]) -> ClusterView:
-    """``view`` with other ovn-central pods."""
+    """Return a copy of ``view`` whose ovn-central pods are replaced by ``pods``."""
     return replace(view, pods=(*(pod for pod in view.pods if pod.app != CENTRAL), *pods))
 
 
 def with_workload(view: ClusterView, new: Workload) -> ClusterView:
-    """``view`` with ``new`` in place of the workload of that name."""
+    """Return a copy of ``view`` in which ``new`` replaces the workload of the same name."""
     return replace(view, workloads=tuple(new if one.name == new.name else one for one in view.workloads))
 
 
 def labelled(view: ClusterView, name: str, key: str, value: str | None) -> ClusterView:
-    """``view`` with a label of a node set, or removed (None)."""
+    """Return a copy of ``view`` with a node's label set to ``value``, or removed if ``value`` is None."""
     labels = {**(node.labels if (node := view.node(name)) else {}), key: value}
     kept = {other: text for other, text in labels.items() if text is not None}
     nodes = (replace(one, labels=kept) if one.name == name else one for one in view.nodes)
@@ -48,7 +47,7 @@ def labelled(view: ClusterView, name: str, key: str, value: str | None) -> Clust
 
 
 def placed(view: ClusterView) -> ClusterView:
-    """Pods without a node go to nodes that have the label and no pod."""
+    """Return a copy of ``view`` with the unscheduled ovn-central pods assigned to labeled nodes that have no pod."""
     taken = {pod.node for pod in view.pods_of(CENTRAL)}
     free = [node for node in view.labelled() if node.name not in taken]
     pods = []
@@ -61,11 +60,11 @@ def placed(view: ClusterView) -> ClusterView:
 
 
 LABELS = "labels"
-"""The labels of all nodes; the labels of one node are ``label NODE``."""
+"""The resource name for the labels of all nodes. The name for a single node's labels is ``label NODE``."""
 
 
 def interchangeable(one: Step, other: Step) -> str:
-    """Why two neighbours may change places; "" if they may not."""
+    """Return the reason why two adjacent steps can be swapped, or "" if they cannot."""
     only_look = one.read_only and other.read_only
     touched, others = one.touches(), other.touches()
     if touched is None or others is None:
@@ -78,5 +77,5 @@ def interchangeable(one: Step, other: Step) -> str:
 
 
 def _meet(written: frozenset[str], touched: frozenset[str]) -> bool:
-    """Whether anything in ``written`` is ``touched``: a step that reads all labels reads each node's."""
+    """Return whether ``written`` overlaps ``touched``. :data:`LABELS` in ``touched`` covers the label of every node."""
     return bool(written & touched) or (LABELS in touched and any(one.startswith("label ") for one in written))

@@ -1,4 +1,4 @@
-"""Guarded steps that change a raft configuration, or look whether a change is whole."""
+"""Guarded steps that change a Raft configuration or verify that a change is complete."""
 
 from __future__ import annotations
 
@@ -18,8 +18,10 @@ from harness.util.quoting import clean, word
 
 @dataclass(frozen=True)
 class Backup(Step):
-    """Copy a database out as a standalone file: what recovery starts from, should all else fail. With ``source``, a
-    node, the copy is that server's, whatever cluster it belongs to."""
+    """Save a standalone copy of a database, as the last resort for a recovery.
+
+    If ``source`` names a node, copy the file of that node's server, regardless of which cluster it belongs to.
+    """
 
     database: Database
     source: str = later("")
@@ -47,15 +49,18 @@ class Backup(Step):
             led = view.leader(self.database) is not None
             return None if led else Problem(f"{self.database} has no leader to copy from")
         report = view.report(self.database, self.source)
-        if report is not None and report.status is None:  # without a leader, the liveness probe restarts its pod
+        if report is not None and report.status is None:  # Without a leader, the liveness probe restarts the pod.
             seen = f"{self.database} server on {self.source} does not answer"
             pod = word(lines.pod_on(view, self.source))
             return Problem(seen, todo=f"see why: kubectl describe pod -n {word(view.namespace)} {pod}")
         return None
 
     def act(self, executor: Executor, view: ClusterView) -> Reply | None:
-        """It costs a container several times the file's size in memory: the kernel may kill a server for it, and better
-        a follower than the leader. The leader comes last."""
+        """Take the backup from ``source`` if it is set. Otherwise try the followers first and the leader last.
+
+        A backup needs several times the file's size in container memory, so the kernel may OOM-kill the server. Losing
+        a follower is less disruptive than losing the leader.
+        """
         pair = view.leader(self.database)
         told = dict(view.statuses(self.database))
         alike = [node for node, one in told.items() if health.is_voter(view, self.database, host_of(one.address))]
@@ -71,11 +76,15 @@ class Backup(Step):
 
 @dataclass(frozen=True)
 class Remove(Removal, Goal):
-    """Kick the server at ``address`` by its full sid, through the leader that all servers were asked for, and wait
-    until every survivor has the removal committed.
+    """Kick the server at ``address`` by its full ID, and wait until every remaining member has committed the removal.
 
-    Refuses what OVSDB would accept and not survive: too few live members in the new configuration, a leader that has
-    committed nothing of its own term, another change pending, two servers at one address.
+    The kick is sent to the leader, which is determined by querying all servers. The step refuses kicks that OVSDB would
+    accept but that could break the cluster:
+
+    * The new configuration would have too few live members.
+    * The leader has not committed an entry in its own term.
+    * Another membership change is pending.
+    * Two servers have the same address.
     """
 
     database: Database
@@ -92,7 +101,7 @@ class Remove(Removal, Goal):
 
     @property
     def safe_point(self) -> bool:  # type: ignore[override]
-        """After nb and before sb the two databases disagree; stopping there is allowed only after sb."""
+        """Whether it is safe to stop. This is true only after sb, because nb and sb differ between the two kicks."""
         return self.database is Database.SB
 
     def entry(self, view: ClusterView) -> ServerEntry | None:
@@ -101,7 +110,10 @@ class Remove(Removal, Goal):
         return entries[0] if entries else None
 
     def commands(self, view: ClusterView) -> tuple[str, ...]:
-        """In the leader's pod, if that server stays; else in another member's, which passes the request on."""
+        """Return the kick and a status command, to run in the leader's pod.
+
+        If the leader is being removed, use another member's pod, which forwards the request.
+        """
         pods = [pod for pod in view.pods_of(CENTRAL) if pod.active and pod.node and pod.address != self.address]
         pair, entry = view.leader(self.database), self.entry(view)
         leads = [pod.name for pod in pods if pair is not None and pod.node == pair[0]]
@@ -113,9 +125,11 @@ class Remove(Removal, Goal):
         return lines.in_pod(view, pod, kick), f"{status}  # and on every other member: no {clean(self.address)}"
 
     def _ignored(self, view: ClusterView) -> set[str]:
-        """Hosts whose servers may be in any state: the leaver's, and silent or cut-off ones while only one database
-        still has the leaver. Its pod fails the health check then, so that its other server stops, too: waiting could
-        cost the majority."""
+        """Return the hosts whose health is ignored, which always include the old node.
+
+        While only one database still lists the old node, also ignore unresponsive or partitioned members. The old
+        node's pod then fails its health check, which stops its other server too, so waiting could lose quorum.
+        """
         has = [self.address in health.member_hosts(view, database) for database in DATABASES]
         silent = {*health.member_hosts(view, self.database)} - health.live_hosts(view, self.database)
         return {self.address} | (silent if has.count(True) == 1 else set())
@@ -147,10 +161,11 @@ class Remove(Removal, Goal):
         try:
             reply = executor.kick(self.database, pair[0], self.full_sid(executor, view, pair[0], entry))
         except Inconclusive as unknown:
-            # The answer is lost, the kick may not be: pending() looks at every survivor before anything is repeated.
+            # The kick may have succeeded despite the lost response. pending() checks every remaining member before a
+            # retry.
             return Reply(0, f"no answer ({unknown.seen}): looking")
         now = executor.view().leader(self.database) if "failed to send" in reply.text else pair
-        if now is None or now[0] != pair[0]:  # it led when we looked
+        if now is None or now[0] != pair[0]:  # The leader has changed since the view was taken.
             executor.wait(lambda: self.blocked(executor.view()) is None, SETTLE, f"{self.database} to be in order")
             return self.act(executor, executor.view())
         if not reply.ok and "unknown server" not in reply.text and "in progress" not in reply.text:
@@ -162,14 +177,20 @@ class Remove(Removal, Goal):
         return reply
 
     def _own_id(self, view: ClusterView, entry: ServerEntry | None) -> str | None:
-        """What the server itself says: same database and same address, for four digits alone may be another's."""
+        """Return the full server ID that the server itself reports, or None.
+
+        The address must match too, because another server's ID may start with the same four digits.
+        """
         if entry is None:
             return None
         told = [s for _, s in view.statuses(self.database) if s.server_id.startswith(entry.sid4)]
         return next((s.server_id for s in told if host_of(s.address) == host_of(entry.address)), None)
 
     def full_sid(self, executor: Executor, view: ClusterView, leader: str, entry: ServerEntry) -> str:
-        """All 32 digits: from the server itself, else from the leader's file; else its address, which also will do."""
+        """Return the full server ID, from the server or else from the leader's file.
+
+        Fall back to the server's address, which ``cluster/kick`` also accepts.
+        """
         if own := self._own_id(view, entry):
             return own
         in_file = executor.configuration(self.database, leader)
@@ -182,7 +203,7 @@ class Remove(Removal, Goal):
 
 @dataclass(frozen=True)
 class AwaitNotReady(Goal):
-    """Wait until Kubernetes has noticed that the pod on ``node`` is out: only then does a scale-down choose it."""
+    """Wait until the pod on ``node`` is NotReady, because only then does a scale-down select it."""
 
     node: str
     deadline: ClassVar[float] = 180.0
@@ -200,7 +221,8 @@ class AwaitNotReady(Goal):
         if (pod := view.central_pod(self.node)) is None:
             return (f"{lines.listed_on(view, self.node)}  # none is there, or it is not Ready",)
         where, name = f"-n {word(view.namespace)}", word(pod.name)
-        # Servers that have founded a cluster of their own keep their pod Ready; it has lost its place here by now.
+        # Servers that bootstrapped their own cluster keep the pod Ready. Delete it then, because it no longer belongs
+        # here.
         wait = f"kubectl wait {where} pod/{name} --for=condition=Ready=false --timeout=180s"
         return (f"{wait} || kubectl delete pod {where} {name}",)
 
@@ -211,9 +233,9 @@ class AwaitNotReady(Goal):
 
 @dataclass(frozen=True)
 class AwaitInOrder(Step):
-    """Look at every server of both databases until all of them are caught-up voters that follow one leader each.
+    """Wait until each database has one leader and all of its servers are caught-up voters.
 
-    ``down`` lists addresses whose servers may be in any state (the dead node that is being replaced).
+    ``down`` lists the addresses whose health is ignored, such as that of a dead node that is being replaced.
     """
 
     down: tuple[str, ...] = ()

@@ -1,8 +1,9 @@
-"""Steps that build a database anew from the last copy of it, after its majority was lost for good.
+"""Steps that rebuild a database from its last copy after a permanent loss of quorum, or restore a backup.
 
-The last copy is read and never written: the new cluster starts from a file of its own, and the old one keeps a name in
-the same directory. See "Recovering from permanent loss of a quorum" in ovsdb(7). A backup is put back into a running
-database, in one transaction (ovsdb-client(1), ``restore``).
+The last copy is never modified. The new cluster starts from a new file, and the old file stays in the same directory
+under another name. See "Recovering from permanent loss of a quorum" in ovsdb(7).
+
+A backup is restored into a running database in a single transaction (ovsdb-client(1), ``restore``).
 """
 
 from __future__ import annotations
@@ -29,24 +30,28 @@ from harness.util.quoting import clean, word
 
 
 def led(view: ClusterView, databases: tuple[str, ...], founded: tuple[str, ...]) -> str | None:
-    """The first of ``databases`` that has a leader, but for clusters in ``founded``: then nothing is lost."""
+    """Return the first of ``databases`` that has a leader and needs no recovery. Ignore clusters in ``founded``."""
     leaders = ((name, view.leader(Database(name))) for name in databases)
     return next((name for name, pair in leaders if pair is not None and pair[1].cluster_id not in founded), None)
 
 
 def _running_pod(view: ClusterView) -> Pod | None:
-    """An ovn-central pod on a node that can be reached: its servers have their files open."""
+    """Return an ovn-central pod on a Ready node, if there is one. Its servers may have their files open."""
     return next((p for p in view.pods_of(CENTRAL) if is_up(view, p.node or "") and (p.active or p.terminating)), None)
 
 
 @dataclass(frozen=True)
 class StopCentral(Step):
-    """Scale ovn-central to 0 and wait until no server runs on a node that can be reached: a new cluster may only be
-    made while nobody serves the old one.
+    """Scale ovn-central to 0, and wait until no pod remains on a Ready node.
 
-    ``gone`` are the nodes whose disks are lost for good, as the operator said. The step refuses if one of
-    ``databases``, which are to be recovered, has a leader again: then the missing members are back, and nothing is
-    lost. Only the clusters ``founded`` may lead, which a node has made with an empty disk."""
+    A new cluster may be bootstrapped only while no server of the old cluster runs. The step is refused if one of
+    ``databases`` has a leader again, because the missing members have then returned and no recovery is needed.
+
+    Attributes:
+        databases: The databases to recover.
+        gone: The nodes whose disks the operator has declared permanently lost.
+        founded: The IDs of clusters that a node bootstrapped from an empty disk. Their leaders do not block the step.
+    """
 
     databases: tuple[str, ...]
     gone: tuple[str, ...]
@@ -98,11 +103,14 @@ class StopCentral(Step):
 
 @dataclass(frozen=True)
 class FoundCluster(Step):
-    """Make a new cluster of one server from the copy on ``node``, with ``ovsdb-tool cluster-to-standalone`` and
-    ``create-cluster``. The copy keeps its content and gets a second name before the new file takes its place.
+    """Bootstrap a single-server cluster from the copy on ``node``.
 
-    A server runs on the new file for a moment, and writes the first entry: without one check-cluster calls it empty,
-    and Kube-OVN's start script would replace it. ``source`` is the copy's name if it was set aside, else "".
+    The step uses ``ovsdb-tool cluster-to-standalone`` and ``create-cluster``. The copy is not modified, and is
+    hard-linked to a second name before the new file replaces it. ``source`` is the name of the copy if it was set
+    aside, or else "".
+
+    A server runs briefly on the new file to write the first log entry. Without that entry, check-cluster reports the
+    file as empty, and Kube-OVN's start script would replace it.
     """
 
     database: Database
@@ -158,8 +166,10 @@ class FoundCluster(Step):
 
 @dataclass(frozen=True)
 class SetOldAside(SetAside):
-    """The same for a member of the cluster that is lost, while ovn-central is stopped there: with its old file it would
-    look for members that are gone."""
+    """Set aside the files of a member of the lost cluster, while no ovn-central pod runs on its node.
+
+    With its old file, the server would keep trying to reach members that no longer exist.
+    """
 
     call = ""
 
@@ -174,8 +184,11 @@ class SetOldAside(SetAside):
 
 @dataclass(frozen=True)
 class ResetAgents(Step):
-    """Tell every ovn-controller that sb has begun anew: it remembers how far the old log had come, and takes a younger
-    one for stale data (ovn-controller(8), ``sb-cluster-state-reset``)."""
+    """Reset the cluster state of every ovn-controller after sb was rebuilt.
+
+    ovn-controller remembers the index of the old log, and would reject the new, shorter log as stale
+    (ovn-controller(8), ``sb-cluster-state-reset``).
+    """
 
     deadline: ClassVar[float] = 600.0
     heading = "let ovn-controller read sb from its beginning"
@@ -197,8 +210,11 @@ class ResetAgents(Step):
 
 @dataclass(frozen=True)
 class RestartWriter(DeletePods):
-    """Restart a Deployment that writes from Kubernetes into nb. While kube-ovn-controller runs, it looks
-    for missing ports of pods alone (pkg/controller/inspection.go); ovn-ic remembers how far the old logs had come."""
+    """Restart a Deployment that writes Kubernetes state to nb, so that it resynchronizes.
+
+    A running kube-ovn-controller checks only for missing pod ports (pkg/controller/inspection.go), and ovn-ic remembers
+    the indexes of the old logs.
+    """
 
     heading = "restart {0.app}"
     done = "it has started after the databases"
@@ -218,8 +234,7 @@ def _same(file: str, digest: str) -> BackupFile:
 
 @dataclass(frozen=True)
 class CompareBackup(Step):
-    """Hold the backup against the database of today: it must be of the same installation. Says how many rows each
-    has."""
+    """Check that the backup has the same installation identity and schema as the database, and report row counts."""
 
     database: Database
     file: str
@@ -259,7 +274,8 @@ class CompareBackup(Step):
                 todo="name a backup of this one. Where the databases began anew after a total loss, northd has drawn a "
                 f"new {IDENTITY}, and this is the right backup: {taken}; then the same again",
             )
-        # The servers' own schema: the one that OVN installs has ephemeral columns, which no cluster has.
+        # Use the servers' schema. The schema file that OVN installs has ephemeral columns, which clustered databases
+        # lack.
         schema, socket = f"ovn-{self.database}.ovsschema", f"unix:/var/run/ovn/ovn{self.database}_db.sock"
         pod = next((pod.name for pod in view.pods_of(CENTRAL) if pod.ready), None) or lines.placeholder("POD")
         get = lines.in_pod(view, pod, f"ovsdb-client --no-leader-only get-schema {socket} {self.database.schema}")
@@ -278,8 +294,10 @@ class CompareBackup(Step):
 
 @dataclass(frozen=True)
 class RestoreBackup(Step):
-    """Replace everything in the database by the backup, in one transaction of its leader. Servers and configuration
-    stay as they are, and northd makes sb from nb."""
+    """Replace the contents of the database with the backup, in a single transaction on the leader.
+
+    The servers and the Raft configuration do not change. ovn-northd regenerates sb from nb.
+    """
 
     database: Database
     file: str

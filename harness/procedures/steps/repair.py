@@ -1,8 +1,9 @@
-"""Steps that let one member start anew where it is: only its own servers, files and pod are touched.
+"""Steps that make one member rejoin on its current node. They change only that member's servers, files and pod.
 
-Whom a step is about is decided from what is there when it is taken: a server that came back by itself is left alone.
-Kube-OVN's start script (dist/images/start-db.sh) lets a database without a file join the members again; but a saved
-raft header (``.hdr``) would bring the old server id back, so that it goes too.
+Each step selects its targets when it runs, so a server that has recovered by itself is skipped.
+
+Kube-OVN's start script (dist/images/start-db.sh) rejoins the cluster if a database has no file. A saved Raft header
+(``.hdr``) would restore the old server ID, so it is set aside too.
 """
 
 from __future__ import annotations
@@ -30,15 +31,18 @@ from harness.util.quoting import clean, word
 from harness.util.tagged_text import has_tag
 
 COMES_BACK = 60.0
-"""Cluster seconds that servers which do not answer get to start by themselves: a kubelet restarts them at once."""
+"""The time, in cluster seconds, to wait for unresponsive servers to recover. The kubelet restarts them immediately."""
 
 REMOVED = 60.0
-"""Cluster seconds until a removal is committed."""
+"""The time, in cluster seconds, to wait for a removal to be committed."""
 
 
 def runs_well(view: ClusterView, database: Database, host: str) -> MemberStatus | None:
-    """The server at ``host`` if nothing has to be done to it: it follows the leader of the cluster that counts, or is
-    just being taken in, and its storage is sound."""
+    """Return the status of the server at ``host`` if it needs no repair, or else None.
+
+    A server needs no repair if its storage is healthy, and it is either a member of the authoritative cluster that
+    knows its leader or is being added to that cluster.
+    """
     if (pair := view.leader(database)) is None:
         return None
     status = next((s for _, s in view.statuses(database) if host_of(s.address) == host), None)
@@ -54,16 +58,18 @@ def runs_well(view: ClusterView, database: Database, host: str) -> MemberStatus 
 
 
 def stale_entries(view: ClusterView, database: Database, host: str) -> tuple[ServerEntry, ...]:
-    """The servers that are configured at ``host`` and are not the one that runs well there."""
+    """Return the configured servers at ``host``, except for the healthy server that runs there."""
     pair, well = view.leader(database), runs_well(view, database, host)
     entries = pair[1].entry_at(host) if pair is not None else ()
     return tuple(entry for entry in entries if well is None or entry.sid4 != well.server_id[:4])
 
 
 def asked_by(view: ClusterView, host: str) -> frozenset[str] | None:
-    """The hosts that have to lead while a file is missing at ``host``; None if any may. On the first node of NODE_IPS
-    the start script founds a cluster unless another server of that list leads nb, and joins sb only through such a
-    leader. In the middle of a change the list lacks a member."""
+    """Return the hosts that may be the leader while ``host`` has no database file, or None if any host may.
+
+    On the first node in NODE_IPS, the start script bootstraps a new cluster unless another listed server leads nb. It
+    also joins sb only through a listed leader. This matters during a membership change, when NODE_IPS omits a member.
+    """
     pods = (pod for pod in view.pods_of(CENTRAL) if pod.address == host and pod.active)
     lists = [view.node_ips, *(split_list(pod.env.get("NODE_IPS", "")) for pod in pods)]
     asked = [frozenset(hosts[1:]) for hosts in lists if hosts[:1] == (host,)]
@@ -71,19 +77,22 @@ def asked_by(view: ClusterView, host: str) -> frozenset[str] | None:
 
 
 def others_in_order(view: ClusterView, database: Database, host: str, anew: tuple[str, ...] = ()) -> Problem | None:
-    """Why the other members of ``database`` can't be asked for a change, or do without the server at ``host``. Those at
-    ``anew`` start anew like it, and may be in any state."""
+    """Return a problem if the members of ``database`` other than ``host`` are not healthy enough for a change.
+
+    The hosts in ``anew`` are also going to rejoin, so their health is ignored.
+    """
     stale = [StaleMembers(one) for one in (host, *anew)]
     found = [one for one in health.problems(view, database, ignore=(host, *anew)) if not has_tag(one, *stale)]
     if (pair := view.leader(database)) is not None and not pair[1].removing:
         changing = [one.address for one in pair[1].adding] + [one.address for one in pair[1].servers if one.phase]
-        if all(host_of(address) in (host, *anew) for address in changing):  # the leader waits for no other server
+        # The pending changes concern only the ignored hosts.
+        if all(host_of(address) in (host, *anew) for address in changing):
             found = [one for one in found if not has_tag(one, ProblemKind.CHANGE_PENDING)]
     return Problem(found[0], why="a member is only let go while all others are in order") if found else None
 
 
 def keeps_majority(view: ClusterView, database: Database, gone: Iterable[ServerEntry]) -> Problem | None:
-    """Why ``gone`` can't be removed: the rest would have no majority that lives."""
+    """Return a problem if the live members would not form a quorum after the removal of ``gone``."""
     taken = {entry.sid4 for entry in gone}
     left = [entry for entry in health.members(view, database) if entry.sid4 not in taken]
     answering = {s.server_id[:4] for _, s in view.statuses(database) if s.is_member and s.has_leader}
@@ -112,7 +121,7 @@ def refuse_last_copy(executor: Executor, view: ClusterView, node: str, databases
 
 @dataclass(frozen=True)
 class AwaitReturn(Step):
-    """Give the servers on a node a minute to come back by themselves: one that only restarts needs no repair."""
+    """Wait up to a minute for the servers on a node to recover. A server that is only restarting needs no repair."""
 
     node: str
     address: str
@@ -137,9 +146,11 @@ class AwaitReturn(Step):
 
 @dataclass(frozen=True)
 class RemoveStale(Goal):
-    """Kick the servers at ``address`` that do not run there any more, or that run with a file which is of no use, by
-    their full ids and one after the other. The one that runs well stays. Members at the addresses ``down`` may be in
-    any state, as long as a majority is left."""
+    """Kick the servers at ``address`` that no longer run or have an unusable file, one at a time and by full ID.
+
+    A healthy server at that address is kept. The health of the members in ``down`` is ignored, provided that quorum
+    remains.
+    """
 
     database: Database
     node: str
@@ -164,7 +175,8 @@ class RemoveStale(Goal):
         return told[0] if len(told) == 1 else entry.sid4
 
     def blocked(self, view: ClusterView) -> Problem | None:
-        doubled = tuple(health.doubled_hosts(view, self.database))  # their own dead ids are no reason to keep these
+        # Stale IDs on other hosts must not block this removal.
+        doubled = tuple(health.doubled_hosts(view, self.database))
         problem = others_in_order(view, self.database, self.address, (*doubled, *self.down))
         return problem or keeps_majority(view, self.database, stale_entries(view, self.database, self.address))
 
@@ -218,8 +230,10 @@ class RemoveStale(Goal):
 
 @dataclass(frozen=True)
 class SetAside(Step):
-    """Rename one database's file and its saved raft header on a node, so that its server starts with none. Nothing is
-    deleted: what is in them can still be read. Rows that the leader lacks are only set aside if they are ``given_up``.
+    """Rename one database's file and its saved Raft header on a node, so that the server starts without them.
+
+    Nothing is deleted, so the data stays readable. A file with rows that the leader lacks is set aside only if
+    ``given_up`` is true.
     """
 
     database: Database
@@ -240,7 +254,7 @@ class SetAside(Step):
 
     @property
     def _sought(self) -> tuple[Database, ...]:
-        """The databases whose leaders the start script has to find."""
+        """The databases whose leaders the start script must find."""
         return tuple(dict.fromkeys((Database.NB, self.database)))
 
     def commands(self, view: ClusterView) -> tuple[str, ...]:
@@ -277,7 +291,8 @@ class SetAside(Step):
         if not self.given_up:
             refuse_last_copy(executor, view, self.node, (self.database,))
         asked = asked_by(view, self.address)
-        for db in self._sought * 2 if asked is not None else ():  # a server that hands over may get the other one
+        # Make two passes, because a transfer may elect another unlisted server.
+        for db in self._sought * 2 if asked is not None else ():
             if (pair := executor.view().leader(db)) is not None and host_of(pair[1].address) not in (asked or ()):
                 hand_over(executor, pair[0])
         if asked is not None and not asked.issuperset(map(leader_hosts(executor.view()).get, self._sought)):
@@ -291,11 +306,11 @@ class SetAside(Step):
 
 @dataclass(frozen=True)
 class RestartPod(Step):
-    """Delete the one ovn-central pod on a node, so that its servers start anew; skipped where they have by themselves.
-    A server there that leads hands over first.
+    """Delete the ovn-central pod on a node so that its servers restart, after transferring any leadership away.
 
-    All other members must be in order, but for the members at the addresses ``following``: their turn comes
-    afterwards."""
+    The step is skipped if the servers have already recovered. All other members must be healthy, except for those at
+    the addresses in ``following``, which are repaired later.
+    """
 
     node: str
     address: str
@@ -334,8 +349,11 @@ class RestartPod(Step):
 
 @dataclass(frozen=True)
 class AwaitVoter(Goal):
-    """Wait until the server at ``address`` is a caught-up voter of both databases, as leader and server say, and its
-    pod is Ready. Members at the addresses ``down`` may be in any state."""
+    """Wait until the server at ``address`` is a caught-up voter in both databases and its pod is Ready.
+
+    Both the leader and the server must confirm this. The other members must be healthy too, except for those in
+    ``down``.
+    """
 
     node: str
     address: str

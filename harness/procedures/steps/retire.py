@@ -1,8 +1,8 @@
-"""Steps that take a node out of Kubernetes once it has left both databases (Kube-OVN's page "Delete Work Node").
+"""Steps that remove a node from Kubernetes after it has left both databases (Kube-OVN's "Delete Work Node").
 
-On a user's cluster a person evicts the pods, stops the machine and deletes the Node: which data may be lost with them
-is for nobody else to say, and ovnswap's role has no right to it. Each step tells what to type, and goes on when it sees
-that it is done. A lab does all of it by itself.
+On a real cluster, the operator evicts the pods, stops the machine and deletes the Node. Only the operator can decide
+which data may be lost, and ovnswap's RBAC role does not permit these actions. These steps print the command and wait
+until its effect is visible. In a lab, they run automatically.
 """
 
 from __future__ import annotations
@@ -21,17 +21,17 @@ from harness.procedures.steps.nodes import is_up, member_in
 from harness.util.quoting import clean, word
 
 BY_A_PERSON = 3600.0
-"""Cluster seconds that a person gets for what he has to do."""
+"""The timeout, in cluster seconds, for a manual action by the operator."""
 
 LEFT_BEHIND = (
     *("/var/run/openvswitch", "/var/run/ovn", "/etc/origin/openvswitch", "/var/log/openvswitch", "/var/log/ovn"),
     *("/etc/cni/net.d/00-kube-ovn.conflist", "/etc/cni/net.d/01-kube-ovn.conflist"),
 )
-"""What Kube-OVN leaves on a node beside the databases, by its page."""
+"""The paths, other than the databases, that Kube-OVN leaves on a node according to its documentation."""
 
 
 def _is_member(view: ClusterView, address: str) -> Problem | None:
-    """Why the node may not go yet."""
+    """Return a problem if ``address`` may still be a member of a database."""
     if not (still := member_in(view, address)):
         return None
     seen = f"{address} may still be a member of {' and '.join(still)}"
@@ -40,18 +40,18 @@ def _is_member(view: ClusterView, address: str) -> Problem | None:
 
 
 def _by_lab(executor: Executor) -> NodeCommands | None:
-    """What does it in a lab, where no person is asked; None on a user's cluster."""
+    """Return the node commands of a lab, or None on a real cluster, where the operator runs them."""
     return node_commands(executor) if Capability.NODE_COMMANDS in executor.capabilities else None
 
 
 @dataclass(frozen=True)
 class DrainNode(Drain, Goal):
-    """Evict the pods of a node that has left both databases, and keep new ones away."""
+    """Cordon and drain a node that has left both databases."""
 
     deadline: ClassVar[float] = BY_A_PERSON
     line = "kubectl drain {0.node} --ignore-daemonsets --delete-emptydir-data"
     done = "{0.node} is cordoned, and the command has ended"
-    impact = Step.impact  # no member is left there
+    impact = Step.impact  # The node no longer has a member, so quorum is not affected.
 
     def blocked(self, view: ClusterView) -> Problem | None:
         return _is_member(view, self.address)
@@ -61,14 +61,18 @@ class DrainNode(Drain, Goal):
 
     def pending(self, view: ClusterView) -> str | None:
         if (node := view.node(self.node)) is None or not node.ready or node.unschedulable:
-            return None  # nobody is there to end a pod; or Kube-OVN's own pods, which tolerate a cordon, may come back
+            # Do not wait for the pods. A node that is down cannot stop them, and Kube-OVN's pods tolerate a cordon and
+            # may return.
+            return None
         return f"{self.node} still takes pods; please type: {self.commands(view)[0]}"
 
 
 @dataclass(frozen=True)
 class StopMachine(Goal):
-    """Stop the kubelet and ovn-controller on a node, and remove what Kube-OVN has left there: an ovn-controller that
-    runs registers its chassis again."""
+    """Stop the kubelet and ovn-controller on a node, and remove the files that Kube-OVN left there.
+
+    A running ovn-controller would register its chassis again.
+    """
 
     node: str
     address: str
@@ -106,7 +110,7 @@ class StopMachine(Goal):
 
 @dataclass(frozen=True)
 class RemoveChassis(Step):
-    """Delete the node's chassis from sb, if it is still there: others would go on building tunnels to it."""
+    """Delete the node's chassis from sb if it exists, so that other nodes stop creating tunnels to it."""
 
     node: str
     deadline: ClassVar[float] = 120.0
@@ -125,7 +129,7 @@ class RemoveChassis(Step):
         return (f"for c in $({find}); do {sbctl} chassis-del $c; done",)
 
     def idle(self, view: ClusterView, files: Callable[[str], NodeFiles]) -> bool:
-        return True  # it looks first, and no view tells what it will find
+        return True  # The action checks for the chassis first, and the view does not show whether it exists.
 
     def blocked(self, view: ClusterView) -> Problem | None:
         why = "its ovn-controller would register the chassis again"

@@ -1,7 +1,10 @@
-"""Steps that steer which ovn-central pod restarts, and when, so that raft never loses its majority.
+"""Steps that control which ovn-central pod restarts and when, so that Raft keeps quorum.
 
-The brakes are ``rollout pause`` (nothing more is deleted), ``minReadySeconds`` (the next deletion waits for it should
-the pause come late) and the ReplicaSet's own ranking (the leaver's pod goes last). See docs/facts.md.
+They use three mechanisms (see docs/facts.md):
+
+* ``rollout pause`` stops further pod deletions.
+* ``minReadySeconds`` delays the next deletion in case the pause is late.
+* The ReplicaSet's deletion order is arranged so that the old node's pod is deleted last.
 """
 
 from __future__ import annotations
@@ -66,7 +69,10 @@ class SetMinReadySeconds(Step):
         return f"minReadySeconds of {self.workload} is {self._target(view)}"
 
     def touches(self) -> Touched:
-        """The brake begins a rollout that is watched: what it needs comes before it."""
+        """Return the resources that the step reads and writes.
+
+        Setting a nonzero value starts the controlled rollout, so the rollout's prerequisites must come before it.
+        """
         if not self.seconds:
             return frozenset(), frozenset({"brake"})
         return frozenset({"labels"}), frozenset({"brake", f"pods {self.workload}"})
@@ -84,7 +90,7 @@ class SetMinReadySeconds(Step):
 
 @dataclass(frozen=True)
 class PauseRollout(Step):
-    """``kubectl rollout pause``: template changes make no new pods until it is resumed."""
+    """Run ``kubectl rollout pause``, so that template changes create no pods until the rollout is resumed."""
 
     workload: str
     heading = "pause {0.workload}"
@@ -109,7 +115,7 @@ class PauseRollout(Step):
 
 
 def hold(executor: Executor, view: ClusterView, workload: str = CENTRAL) -> None:
-    """Pause a rollout that goes on. Raises StepFailed, with the command that does it, if it can't be done."""
+    """Pause a running rollout. If that fails or is interrupted, raise :class:`StepFailed` with the manual command."""
     try:
         executor.pause(workload)
     except (OvnswapError, KeyboardInterrupt) as error:
@@ -123,7 +129,7 @@ def hold(executor: Executor, view: ClusterView, workload: str = CENTRAL) -> None
 
 @dataclass(frozen=True)
 class ResumeRollout(Step):
-    """``kubectl rollout resume``, when every pod that should be is made from the new template already."""
+    """Run ``kubectl rollout resume`` once every scheduled pod uses the new template."""
 
     workload: str
     heading = "resume {0.workload}"
@@ -143,7 +149,7 @@ class ResumeRollout(Step):
     def blocked(self, view: ClusterView) -> Problem | None:
         workload = view.workload(self.workload)
         left = rollout_order.outdated(view, workload) if workload is not None else ()
-        if running := [pod for pod in left if pod.node]:  # one that waits for a node has no server to restart
+        if running := [pod for pod in left if pod.node]:  # An unscheduled pod has no server to restart.
             names = ", ".join(pod.name for pod in running)
             return Problem(f"pods of the old template are left: {names}", why="resuming would restart them unwatched")
         return None
@@ -156,10 +162,11 @@ class ResumeRollout(Step):
 class KeepPodForLast(Step):
     """Make the rollout delete the pod on ``node`` last.
 
-    Kubernetes 1.22 and later: a deletion cost on that pod. Before: pods that have been Ready for longer are deleted one
-    at a time, with all servers in order in between, until that pod is the longest Ready. Both, where the release is not
-    known. ``restarts``: whether members restart for it, which the forecast counts. ``apart`` as for
-    :class:`RollNextPod`.
+    On Kubernetes 1.22 and later, set a deletion cost on the pod. On earlier versions, restart the pods that have been
+    Ready for longer until this pod has been Ready the longest. They restart one at a time, and all servers must be
+    healthy in between. If the version is unknown, do both.
+
+    ``restarts`` tells the forecast whether this step restarts members. For ``apart``, see :class:`RollNextPod`.
     """
 
     node: str
@@ -175,8 +182,10 @@ class KeepPodForLast(Step):
     changed = "LEAVER-EARLY"
 
     def older(self, view: ClusterView) -> tuple[Pod, ...]:
-        """Pods that the rollout would delete after the one on ``node`` if deletion costs do not count, the longest
-        Ready first; all others if the times are not known."""
+        """Return the pods that the rollout would delete after the pod on ``node`` without deletion costs.
+
+        The pod that has been Ready the longest comes first. If the times are unknown, return all other Ready pods.
+        """
         if (mine := view.central_pod(self.node)) is None or not mine.ready:
             return ()
         since = mine.ready_since if mine.ready_since is not None and view.knows(Fact.READY_SINCE) else float("inf")
@@ -185,8 +194,7 @@ class KeepPodForLast(Step):
         return tuple(sorted(older, key=lambda pod: pod.ready_since or 0.0))
 
     def after(self, view: ClusterView) -> ClusterView:
-        """The kept pod has its deletion cost, and pods restarted by hand became Ready in the order of their
-        restarts."""
+        """Return the view with the deletion cost set, and with the restarted pods Ready in restart order."""
         mine = view.central_pod(self.node)
         kept = rollout_order.KEEP_COST if mine is None else rollout_order.cost_to_keep(view, mine)
         restarted = [] if rollout_order.has_deletion_cost(view) else [pod.name for pod in self.older(view)]
@@ -217,7 +225,7 @@ class KeepPodForLast(Step):
 
     def blocked(self, view: ClusterView) -> Problem | None:
         found, mine = health.all_problems(view), view.central_pod(self.node)
-        if not found and mine is not None and not mine.ready:  # its machine may just have come back
+        if not found and mine is not None and not mine.ready:  # The node may have just rebooted.
             return Problem(f"pod {mine.name} is not Ready", why="a rollout deletes such a pod first")
         return Problem(found[0], why="a pod may only be restarted while all servers are in order") if found else None
 
@@ -234,9 +242,9 @@ class KeepPodForLast(Step):
 
 
 def restart_one(executor: Executor, pod: Pod, deadline: float, apart: tuple[str, ...] = ()) -> None:
-    """Delete one pod by hand and wait until all servers are in order again."""
+    """Transfer leadership away from ``pod``, delete it, and wait until all servers are healthy again."""
     hand_over(executor, pod.node, apart)
-    # Handing over takes seconds, in which another member may have been lost: look again.
+    # Check again, because another member may have failed during the leadership transfer.
     executor.wait(lambda: not health.all_problems(executor.view()), deadline, "all servers to be in order again")
     executor.delete_pod(pod.name)
 
@@ -252,7 +260,7 @@ def restart_one(executor: Executor, pod: Pod, deadline: float, apart: tuple[str,
 
 
 class Stage(Enum):
-    """How far a rollout is with the pods that it may replace now."""
+    """The progress of a rollout through the pods that the current step allows it to replace."""
 
     OUTDATED = "one has still to go"
     DELETED = "one is gone, and has no replacement: a pause would keep the Deployment from making it"
@@ -269,11 +277,15 @@ def _next_victim(view: ClusterView) -> Pod | None:
 
 @dataclass(frozen=True)
 class RollNextPod(Step):
-    """Let the paused rollout replace exactly one pod, and hold it again until raft is whole.
+    """Resume the paused rollout until it has replaced one pod, then pause it and wait until Raft is healthy.
 
-    ``number`` of ``total`` outdated pods. ``last`` names the node whose pod must not go before all others (the
-    leaver), ``newcomer`` the address that this step brings into raft. ``apart``: the leaver and the newcomer, which may
-    not lead one database each meanwhile. ``accept_stall`` allows restarting a member whose absence costs quorum.
+    Attributes:
+        number: The position of this pod among the ``total`` outdated pods.
+        last: The name of the old node, if its pod must be deleted after all others.
+        newcomer: The address that joins Raft in this step, if any.
+        leaver: The address of the old node, if any.
+        apart: The addresses of the old and the new node, which must not lead one database each.
+        accept_stall: Whether a member may restart even if that loses quorum temporarily.
     """
 
     number: int
@@ -318,7 +330,7 @@ class RollNextPod(Step):
             new = replace(new, name=pod_on(newcomer.name), node=newcomer.name, address=newcomer.address)
         elif self.takes_away(victim):
             new = replace(new, name=lines.placeholder("NEW POD"), node=None, address=None, phase="Pending", ready=False)
-        # Of several that may go now, the others go next, and nobody knows which of them is left.
+        # If several pods rank equally for deletion, it is unknown which of them remain, so forget their Ready times.
         alike = () if rollout_order.is_certain(view, victim) else rollout_order.alike(view, victim)
         pods = (replace(pod, ready_since=None) if pod in alike else pod for pod in view.pods_of(CENTRAL))
         return with_central(view, (new if pod is victim else pod for pod in pods))
@@ -330,18 +342,22 @@ class RollNextPod(Step):
         typed = lines.roll(view, victim, None if leaves else comes, self.newcomer)
         if leaves:
             return typed
-        # The look comes after minReadySeconds: once let go, a rollout takes its pod whoever is lost meanwhile.
+        # Check the status after minReadySeconds, because a resumed rollout deletes its pod even if another member
+        # fails.
         brake = (f"sleep {rollout_order.BRAKE}",) if self.number < self.total else ()
         return *typed, *brake, lines.look_until(view, f"{self.newcomer or 'every server'} is a caught-up voter in both")
 
     def takes_away(self, victim: Pod | None) -> bool:
-        """Whether this step deletes the leaver's pod, whose replacement has no node."""
+        """Return whether this step deletes the old node's pod, whose replacement cannot be scheduled."""
         is_its = victim is not None and victim.address == self.leaver
         return bool(self.leaver) and (is_its or self.number == self.total)
 
     def undo(self, view: ClusterView) -> str:
-        """A newcomer that votes can only be removed. Otherwise the old addresses come back while the rollout is held,
-        so that no further pod gets the new ones."""
+        """Return rollback instructions.
+
+        A new node that already votes must be removed with a separate plan. Otherwise, restore the old NODE_IPS before
+        resuming the rollout, so that no more pods get the new value.
+        """
         if self.newcomer:
             return f"it is a member now: `ovnswap plan remove {word(view.name_at(self.newcomer))}` takes it out again"
         victim = _next_victim(view)
@@ -350,12 +366,13 @@ class RollNextPod(Step):
         return f"{back} && {lines.rollout(view, 'resume', CENTRAL)}" if before else "nothing to undo"
 
     def stage(self, view: ClusterView) -> Stage:
-        """How far the rollout is with its first ``number`` pods, the newcomer's among them."""
+        """Return the rollout's progress through its first ``number`` pods, which must include the new node's pod."""
         if (workload := view.workload(CENTRAL)) is None:
             return Stage.OUTDATED
         left = outdated = rollout_order.outdated(view, workload)
         whole = sum(pod.active for pod in view.pods_of(CENTRAL)) >= workload.replicas
-        if not whole:  # these do not count: their ReplicaSet is about to make others of the old template
+        # Treat refused pods as outdated, because their ReplicaSet is about to re-create them from the old template.
+        if not whole:
             left += rollout_order.refused(view, workload)
         if len(left) > self.total - self.number or (self.newcomer and self.newcomer in [pod.address for pod in left]):
             return Stage.OUTDATED
@@ -373,8 +390,8 @@ class RollNextPod(Step):
             return None
         if problem := self._misplaced(view):
             return problem
-        # Until its pod is deleted, the leaver is a member like the others. If it has just lost its files, it comes back
-        # as a new server, and then its pod must stay.
+        # The old node is a regular member until its pod is deleted. If it has just lost its files, it rejoins as a new
+        # server, and its pod must then stay.
         ignore = {self.newcomer, "" if self.last else self.leaver} - {""}
         if not self.accept_stall and (found := health.all_problems(view, ignore=ignore)):
             return Problem(found[0], why="a pod may only be restarted while all other servers are in order")
@@ -385,7 +402,9 @@ class RollNextPod(Step):
         return next(filter(None, stay), None)
 
     def _misplaced(self, view: ClusterView) -> Problem | None:
-        """Whether a member's new pod would not be made, find no node, or one where it can't start."""
+        """Return a problem if a member's new pod would not be created, could not be scheduled, or could not start on
+        its node.
+        """
         (key, value), central, again = view.label, view.workload(CENTRAL), "then run the same command again"
         pods, members = [pod for pod in view.pods_of(CENTRAL) if pod.active], health.all_member_hosts(view)
         taken, placed = {pod.node for pod in pods if pod.ready}, view.labelled()
@@ -408,7 +427,7 @@ class RollNextPod(Step):
         return None
 
     def _must_stay(self, view: ClusterView, workload: Workload, victim: Pod) -> Problem | None:
-        """Why ``victim``, which the rollout may take next, must not go now."""
+        """Return a problem if ``victim``, which the rollout may delete next, must not be deleted now."""
         early = victim.node == self.last and self.number != self.total
         if early and not rollout_order.goes_last(view, workload, self.last):
             return Problem(
@@ -418,10 +437,10 @@ class RollNextPod(Step):
                 "POD), wait until its successor is Ready, then run the same command again",
             )
         host, listed = victim.address, split_list(workload.env.get("NODE_IPS", ""))
-        if host is None or host not in health.all_member_hosts(view):  # a server that is restarting is still a member
+        if host is None or host not in health.all_member_hosts(view):  # A restarting server still counts as a member.
             return None
         if self.newcomer not in ("", host) and not all(health.is_voter(view, db, self.newcomer) for db in DATABASES):
-            return Problem(  # it is not Ready, and such a pod goes first
+            return Problem(  # The member's pod is not Ready, and the rollout deletes such pods first.
                 f"the pod on {victim.node}, a member, would be replaced before the newcomer's",
                 why="members may only be restarted when the newcomer votes",
                 todo="wait until every member's pod is Ready",
@@ -441,24 +460,26 @@ class RollNextPod(Step):
         brake = central.min_ready_seconds if (central := view.workload(CENTRAL)) is not None and central.paused else 0
         new = (pod for pod in view.pods_of(CENTRAL) if central is not None and rollout_order.is_updated(pod, central))
         ready_for = min((view.at - pod.ready_since for pod in new if pod.ready_since), default=brake)
-        if self.stage(view) is Stage.OUTDATED and (left := brake - max(0.0, ready_for)) > 0:  # a node's clock may err
-            with suppress(WaitTimeout):  # while it is held: once let go, it takes its pod whoever is lost meanwhile
+        # Clamp at 0 in case the node's clock is wrong.
+        if self.stage(view) is Stage.OUTDATED and (left := brake - max(0.0, ready_for)) > 0:
+            # Wait while still paused, because a resumed rollout deletes its pod even if another member fails.
+            with suppress(WaitTimeout):
                 executor.wait(lambda: self.tend(executor, executor.view()), left, "minReadySeconds to pass")
             executor.wait(lambda: self.blocked(executor.view()) is None, SETTLE, "all other servers to be in order")
             view = executor.view()
         if (stage := self.stage(view)) in ROLLED:
-            executor.pause(CENTRAL)  # whatever an old look shows
+            executor.pause(CENTRAL)  # Pause unconditionally, because the view may be stale.
             return
         workload, victim = view.workload(CENTRAL), _next_victim(view)
         if stage is Stage.OUTDATED:
             if workload is not None and victim is not None and rollout_order.must_be_chosen(view, workload, victim):
-                # Otherwise chance may take another pod, which may be a leader's by then.
+                # Otherwise the rollout may pick a different pod, which may run a leader by then.
                 executor.annotate_pod(victim.name, rollout_order.DELETION_COST, str(rollout_order.GO_COST))
             hand_over(executor, victim.node if victim is not None and victim.ready else None, self.apart)
-            # Handing over takes seconds, in which another member may have been lost: look again.
+            # Check again, because another member may have failed during the leadership transfer.
             executor.wait(lambda: self.blocked(executor.view()) is None, SETTLE, "all other servers to be in order")
             if self.stage(executor.view()) is Stage.HELD:
-                return  # somebody has put NODE_IPS back; a later step reports it
+                return  # NODE_IPS was reverted. A later step reports that.
 
         def replaced() -> bool:
             now = executor.view()
@@ -468,11 +489,11 @@ class RollNextPod(Step):
 
         try:
             now = executor.view().workload(CENTRAL)
-            if now is not None and now.paused:  # otherwise somebody else has let it go meanwhile
+            if now is not None and now.paused:  # Another client may have resumed the rollout already.
                 executor.resume(CENTRAL)
             executor.wait(replaced, SETTLE, "the rollout to replace one pod")
         finally:
-            # Also on a timeout and on Ctrl-C: otherwise the rollout would go on to the next member.
+            # Also pause after a timeout or Ctrl-C, or the rollout would continue with the next member.
             hold(executor, view)
 
     def pending(self, view: ClusterView) -> str | None:
@@ -483,8 +504,8 @@ class RollNextPod(Step):
             return "a pod has no replacement yet"
         fresh = [pod for pod in pods if rollout_order.is_updated(pod, workload)]
         unready = [pod for pod in fresh if not pod.ready]
-        # Once the leaver's pod is gone its replacement has nowhere to go and stays Pending, or never starts on a node
-        # that still has the label: that is as it should be.
+        # The replacement for the old node's pod is expected to stay unready. It remains Pending, or fails to start on a
+        # node that still has the label.
         own = [pod for pod in pods if pod.address == self.leaver]
         out = [pod for pod in own if self.leaver not in split_list(pod.env.get("NODE_IPS", ""))]
         left = bool(self.leaver) and out == own
@@ -500,14 +521,17 @@ class RollNextPod(Step):
         return KeepTogether(*self.apart).pending(view) if self.apart else None
 
     def tend(self, executor: Executor, view: ClusterView) -> None:
-        """The pod's restart is an election for what it led: its outcome can part the two that may not be parted."""
+        """Fail if a member's pod cannot be placed, and keep both leaders reachable from one pod.
+
+        Restarting a leader causes an election, after which the hosts in ``apart`` may lead one database each.
+        """
         if problem := self._misplaced(view):
             raise StepFailed(problem.seen, why=problem.why, todo=problem.todo)
         if self.apart:
             KeepTogether(*self.apart).tend(executor, view)
 
     def impact(self, forecast: Forecast) -> Impact:
-        if self.newcomer:  # while it joins, it counts in the configuration before it carries anything
+        if self.newcomer:  # A joining server counts toward the cluster size before it contributes to quorum.
             joined = forecast.added(self.newcomer)
             return Impact(joined.down(self.newcomer), joined)
         if self.leaver and self.number == self.total:
@@ -519,10 +543,10 @@ class RollNextPod(Step):
 
 @dataclass(frozen=True)
 class ScaleIn(Scale):
-    """Scale down, once it is seen that no live member's pod would be the one to go.
+    """Scale down after verifying that the deleted pod would not be that of a live member.
 
-    Refuses in the middle of a rollout if the bigger ReplicaSet has only healthy pods: it is the one that shrinks, with
-    the wrong pod's server in it.
+    During a rollout, Kubernetes shrinks the larger ReplicaSet. If that ReplicaSet has only healthy pods, the step is
+    blocked, because it would stop the wrong server.
     """
 
     done = "{0.workload} has {0.replicas} replicas, and no member's pod has gone"
@@ -531,7 +555,10 @@ class ScaleIn(Scale):
     changed = "REMOVE-ORDER"
 
     def commands(self, view: ClusterView) -> tuple[str, ...]:
-        """As typed, it waits until no more pods are NotReady than go: any of these may be the one."""
+        """Return a command that first waits until the number of Ready pods equals the target replica count.
+
+        Kubernetes may delete any NotReady pod, so only the pods that are to be removed may be NotReady.
+        """
         (scale,) = super().commands(view)
         asked = f"kubectl get deployment {word(self.workload)} -n {word(view.namespace)}"
         ready = f"$({asked} -o 'jsonpath={{.status.readyReplicas}}')"
@@ -551,18 +578,19 @@ class ScaleIn(Scale):
         return None
 
     def pending(self, view: ClusterView) -> str | None:
-        """A rollout that goes on takes the pod that is on its way out for the next one to replace."""
+        """Wait until the extra pod is deleted, or a resumed rollout would treat it as the next pod to replace."""
         there = sum(pod.active for pod in view.pods_of(self.workload))
         return f"pods of {self.workload}: {there}, not {self.replicas} yet" if there > self.replicas else None
 
 
 @dataclass(frozen=True)
 class MakeRoom(Scale):
-    """Scale in by one where the rollout can't go on: a pod of the new template has no node, for it replaced the one of
-    ``leaver`` too early. An outdated pod goes, and the homeless one takes its node: one pod is rolled.
+    """Scale down by one to unblock a rollout that replaced the pod of ``leaver`` too early.
 
-    That is what Kubernetes does with a Deployment that is scaled in the middle of a rollout. It
-    is allowed only while all others are in order and the majority can spare that member.
+    In that state, an updated pod cannot be scheduled. Scaling down during a rollout makes Kubernetes delete an outdated
+    pod, and the pending pod then takes its node. The net effect is that one pod is updated.
+
+    The step runs only if all other members are healthy and quorum survives the restart.
     """
 
     leaver: str
@@ -585,7 +613,7 @@ class MakeRoom(Scale):
         victims = rollout_order.scale_in_victims(view, workload) if workload is not None else ()
         if node := next((pod.node for pod in victims if pod.node), None):
             hand_over(executor, node)
-            # Handing over takes seconds in which another member may have been lost: look again.
+            # Check again, because another member may have failed during the leadership transfer.
             executor.wait(lambda: self.blocked(executor.view()) is None, SETTLE, "all other servers to be in order")
         executor.scale(self.workload, self.replicas)
 

@@ -1,5 +1,4 @@
-"""How ovn-central is installed: modes that are no cluster of servers on nodes, and releases of OVS with known
-faults."""
+"""Conditions for unsupported installation modes of ovn-central, and for OVS releases with known bugs."""
 
 from __future__ import annotations
 
@@ -20,7 +19,7 @@ from harness.util.quoting import word
 
 @condition("unsupported-mode", explains=("DRIFT", "HALFWAY", "LEADER", "ALIVE", "no-leader", "no-answer", "label"))
 def unsupported_mode(view: ClusterView, files: Files) -> Iterator[Check]:
-    """At most one finding: ovn-central's object shows a mode that no procedure is made for."""
+    """Report an ovn-central workload that is installed in a mode that no procedure supports."""
     found = view.workload(CENTRAL)
     if found is not None and found.unsupported:
         seen, why, todo, *other = found.unsupported
@@ -29,9 +28,9 @@ def unsupported_mode(view: ClusterView, files: Files) -> Iterator[Check]:
 
 @condition("standalone-database", explains=("LEADER", "ALIVE", "HALFWAY", "DRIFT", "PODS", "unsupported-mode"))
 def standalone_database(view: ClusterView, files: Files) -> Iterator[Check]:
-    """A finding for each database in which every server that answers knows of no cluster."""
+    """Report each database for which every responding server says that it is not clustered."""
     if (central := view.workload(CENTRAL)) is not None and central.strategy == "Recreate":
-        return  # installed with a single replica (OVN_CENTRAL_MODE=single of the chart's values), so without raft
+        return  # This is a single-replica installation without Raft (OVN_CENTRAL_MODE=single in the chart's values).
     for database in DATABASES:
         asked = [report for report in view.reports if report.database is database]
         alone = [report for report in asked if report.status is None and has_no_cluster(report.error)]
@@ -42,7 +41,8 @@ def standalone_database(view: ClusterView, files: Files) -> Iterator[Check]:
             continue
         names = ", ".join(report.node for report in alone)
         if not view.knows(Fact.LABEL) and [pod.ready for pod in view.pods_of(CENTRAL) if pod.active] == [True]:
-            # The only server is well, and no text has its Deployment: it may be installed with one replica.
+            # The only server is healthy and the input lacks the Deployment, so this may be a single-replica
+            # installation.
             yield Seen(
                 f"{database} is no clustered database, and its only server, on {names}, is Ready",
                 "that is as it should be with one replica (OVN_CENTRAL_MODE=single), and else half a recovery",
@@ -69,7 +69,7 @@ def standalone_database(view: ClusterView, files: Files) -> Iterator[Check]:
 
 
 def _without_addresses(view: ClusterView, database: Database, alone: Sequence[Report]) -> Check:
-    """NODE_IPS is empty, for which the start script runs standalone databases."""
+    """Return the finding for an empty NODE_IPS, which makes the start script run standalone databases."""
     addresses = [pod.address for pod in view.pods_of(CENTRAL) if pod.active and pod.address]
     others = ". Each of them has data of its own, and only that of the first one stays: see which is right"
     value = word(f"NODE_IPS={','.join(addresses)}")
@@ -87,14 +87,14 @@ def _without_addresses(view: ClusterView, database: Database, alone: Sequence[Re
     )
 
 
-# -- the release of ovsdb-server ---------------------------------------------------------------------------------------
+# -- ovsdb-server releases --
 
 
 class Fault(NamedTuple):
-    """What goes wrong, the commit that mended it, and the first release of each branch that has the commit.
+    """A known OVS bug: its description, the commit that fixed it, and the first fixed release of each branch.
 
-    ``images`` are the first and the last release of Kube-OVN (1.x) whose image may have been built from a branch that
-    had that number already, and not yet the commit.
+    ``images`` holds the first and last Kube-OVN 1.x release whose image may have a fixed OVS version number without the
+    fix.
     """
 
     words: str
@@ -122,13 +122,18 @@ FAULTS = (
         ((13, 4), (13, 7)),
     ),
 )
-"""From the history of ovsdb/raft.c; the releases by the tags that have each commit. Kube-OVN builds the tip of a branch
-(dist/images/Dockerfile.base), which has the next number from the day of a release on ("Prepare for 3.3.5.")."""
+"""Known bugs from the history of ovsdb/raft.c. The fixed releases come from the tags that contain each commit.
+
+Kube-OVN builds the tip of a branch (dist/images/Dockerfile.base). A branch gets the next version number on the day of a
+release ("Prepare for 3.3.5."), so an image can have that number without the fix.
+"""
 
 
 def is_affected(release: tuple[int, int, int], fault: Fault, kube_ovn: str = "") -> bool:
-    """Whether ``release`` lacks the fix, or may lack it because the image of ``kube_ovn`` is older than the fix. A
-    branch that never got the fix lacks it if it is older than the first branch that had it from the start."""
+    """Return whether ``release`` lacks the fix, or may lack it because the ``kube_ovn`` image predates it.
+
+    A branch without a backport is affected if it is older than the first branch that had the fix from the start.
+    """
     branch = next((fixed for fixed in fault.fixed if fixed[:2] == release[:2]), None)
     if release == branch and fault.images[0] <= numbers(kube_ovn) <= fault.images[1] != (0, 0):
         return True
@@ -137,7 +142,7 @@ def is_affected(release: tuple[int, int, int], fault: Fault, kube_ovn: str = "")
 
 @condition("ovs-release", forbids=False)
 def ovs_release(view: ClusterView, files: Files) -> Iterator[Check]:
-    """At most one warning, and only where the whole release is known: a branch alone does not tell."""
+    """Warn about known bugs in the OVS release. This requires the full version, because the branch is not enough."""
     match = re.fullmatch(r"v?(\d+)\.(\d+)\.(\d+)(?:\D.*)?", view.versions.ovs)
     if match is None:
         return

@@ -1,4 +1,4 @@
-"""Leaders and majorities: why there is none, or won't be one for long, and what does not reach them."""
+"""Conditions for a missing leader, lost or endangered quorum, and broken connections between servers."""
 
 from __future__ import annotations
 
@@ -23,8 +23,13 @@ from harness.procedures.steps.command_lines import every_status
 
 
 class Reason(Enum):
-    """NOT_ASKED: servers that were not asked may lead. ELECTION: enough servers run. AWAY: too few, and some may come
-    back. LOST: too few, for good."""
+    """The reason why a database has no known leader.
+
+    * NOT_ASKED: A server that was not queried may be the leader.
+    * ELECTION: Enough servers are running to elect a leader.
+    * AWAY: Too few servers are running, but enough may return.
+    * LOST: Quorum is permanently lost.
+    """
 
     NOT_ASKED = "not asked"
     ELECTION = "election"
@@ -34,17 +39,22 @@ class Reason(Enum):
 
 @dataclass(frozen=True, slots=True)
 class Leaderless:
-    """``servers``: the servers to ask, or the missing ones, depending on the reason."""
+    """The diagnosis of a database without a known leader.
+
+    Depending on the reason, ``servers`` contains the servers to query or the missing servers.
+    """
 
     reason: Reason
     servers: tuple[Server, ...]
     leader: Server | None = None
-    """The server that a follower names as its leader."""
+    """The server that a follower reports as its leader."""
 
 
 def why(view: ClusterView, database: Database) -> Leaderless | None:
-    """Why ``database`` has no known leader; None if its leader was asked, or if no server answers. If all servers that
-    were asked are still joining, the other servers may know a leader."""
+    """Diagnose why ``database`` has no known leader. Return None if the leader was queried or no server responds.
+
+    If all queried servers are still joining, the other servers may know a leader.
+    """
     pair = view.leader(database)
     servers = configured(view, database)
     if pair is not None:
@@ -72,9 +82,11 @@ def why(view: ClusterView, database: Database) -> Leaderless | None:
 
 
 def _may_run(view: ClusterView, server: Server) -> bool:
-    """Whether a server may be well though the servers that were asked hear nothing from it: they may be cut off
-    themselves. Nobody asked it, and its pod is Ready, or not known. On a node that is not Ready, nobody can be
-    asked."""
+    """Return whether a server may be healthy although the queried servers do not hear from it.
+
+    The queried servers may be partitioned themselves. This applies if the server was not queried and its pod is Ready
+    or unknown. It does not apply on a NotReady node, where no query is possible.
+    """
     if server.report is not None or server.is_lost(view) or (server.node is not None and not server.node.ready):
         return False
     return not pods_are_listed(view) or (server.pod is not None and server.pod.ready)
@@ -82,7 +94,7 @@ def _may_run(view: ClusterView, server: Server) -> bool:
 
 @condition("majority-lost", explains=("LEADER", "ALIVE", "PODS", "HALFWAY", "DRIFT", "Q-ROLL"))
 def majority_lost(view: ClusterView, files: Files) -> Iterator[Check]:
-    """One finding for all databases that are lost: they are recovered together."""
+    """Report permanent quorum loss. One finding covers all affected databases, because they are recovered together."""
     lost = [db for db in DATABASES if (found := why(view, db)) is not None and found.reason is Reason.LOST]
     if lost:
         servers = {database: configured(view, database) for database in lost}
@@ -107,7 +119,7 @@ def majority_lost(view: ClusterView, files: Files) -> Iterator[Check]:
 
 @condition("majority-away", explains=("LEADER", "ALIVE", "PODS", "HALFWAY", "DRIFT", "Q-ROLL"))
 def majority_away(view: ClusterView, files: Files) -> Iterator[Check]:
-    """A finding for each database that has lost its majority for now."""
+    """Report each database that has temporarily lost quorum."""
     for database in DATABASES:
         found = why(view, database)
         if found is not None and found.reason is Reason.AWAY:
@@ -119,7 +131,7 @@ def majority_away(view: ClusterView, files: Files) -> Iterator[Check]:
             yield Seen(
                 f"{database} has no majority: {up} of {len(servers)} members run, {least} are needed; missing: {names}",
                 "nothing can be written and no server removed or added until enough of them are back",
-                # ovsdb/raft.c keeps in memory alone that a server is leaving
+                # A restart helps, because ovsdb/raft.c keeps the leaving state only in memory.
                 f"restart the pod on {leaving[0]}: its server waits in vain to leave the cluster" if leaving else "",
                 tuple(kubectl.restart(view, name) for name in leaving[:1]),
                 evidence=tuple(f"{database}: {unheard(server)}" for server in missing),
@@ -129,7 +141,7 @@ def majority_away(view: ClusterView, files: Files) -> Iterator[Check]:
 
 @condition("no-answer", explains=("LEADER", "PODS", "HALFWAY", "DRIFT", "label"), general=True)
 def no_answer(view: ClusterView, files: Files) -> Iterator[Check]:
-    """One finding for all databases of which no server answers."""
+    """Report, in one finding, the databases for which no server responds."""
     silent = [database for database in DATABASES if _is_silent(view, database)]
     if not silent:
         return
@@ -166,7 +178,7 @@ def _is_silent(view: ClusterView, database: Database) -> bool:
 
 @condition("leader-not-asked", explains=("LEADER", "ALIVE"))
 def leader_not_asked(view: ClusterView, files: Files) -> Iterator[Check]:
-    """A finding for each database whose leader is known by name alone, or not at all."""
+    """Report each database whose leader was not queried, and is known only by name or not at all."""
     for database in DATABASES:
         found = why(view, database)
         if found is None or found.reason is not Reason.NOT_ASKED:
@@ -187,7 +199,8 @@ def leader_not_asked(view: ClusterView, files: Files) -> Iterator[Check]:
         yield Seen(
             seen,
             "only the leader knows which members have everything and whether a change is under way",
-            request_output() if view.unknown else "",  # the tool itself has asked the others
+            # With cluster access, ovnswap has already queried the other servers.
+            request_output() if view.unknown else "",
             (asked,) if view.unknown else (),
             (evidence,),
             databases=(database.value,),
@@ -196,8 +209,10 @@ def leader_not_asked(view: ClusterView, files: Files) -> Iterator[Check]:
 
 @condition("leader-alone", explains=("LEADER", "ALIVE"))
 def leader_alone(view: ClusterView, files: Files) -> Iterator[Check]:
-    """A finding for each database whose leader hears from no majority, while the silent members do not answer, or do
-    not hear from the leader either."""
+    """Report each database whose leader has lost contact with a majority of the members.
+
+    A member counts as out of contact only if it does not respond or does not hear from the leader either.
+    """
     for database in DATABASES:
         pair = view.leader(database)
         if pair is None or view.leader_is_derived(database):
@@ -217,7 +232,7 @@ def leader_alone(view: ClusterView, files: Files) -> Iterator[Check]:
 
 
 def _is_unheard(server: Server, leader: MemberStatus) -> bool:
-    """Whether several heartbeats got lost between ``server`` and its leader: there are three in an election timer."""
+    """Return whether ``server`` and its leader miss heartbeats, which are sent three times per election timer."""
     late = leader.election_timer / 2
     if server.heard_ms is not None and server.heard_ms < late:
         return False
@@ -228,7 +243,7 @@ def _is_unheard(server: Server, leader: MemberStatus) -> bool:
 
 @condition("two-leaders")
 def two_leaders(view: ClusterView, files: Files) -> Iterator[Check]:
-    """A finding for each server that leads beside the leader, in its term."""
+    """Report each server that is a second leader in the same term."""
     for database in DATABASES:
         for node, status in health.rivals(view, database):
             yield Seen(
@@ -245,11 +260,12 @@ def two_leaders(view: ClusterView, files: Files) -> Iterator[Check]:
 
 @condition("LEADER", general=True)
 def no_leader(view: ClusterView, files: Files) -> Iterator[Check]:
-    """The refusals of the plans' check with the same name, unless another condition gives the reason."""
+    """Report the refusals of the LEADER preflight check, unless another condition explains them."""
     for check in refused(plan_checks.raft(view), "LEADER"):
         database = Database(check.databases[0])
         if not _is_told(view, database):
-            elects = view.leader(database) is None and health.members(view, database)  # joining servers elect nobody
+            # Joining servers cannot elect a leader.
+            elects = view.leader(database) is None and health.members(view, database)
             stays = f"if it stays, see that the members run and reach each other on port {database.raft_port}"
             todo = f"wait ten seconds for an election, then look again; {stays}" if elects else check.todo
             evidence = tuple(
@@ -261,7 +277,7 @@ def no_leader(view: ClusterView, files: Files) -> Iterator[Check]:
 
 
 def _is_told(view: ClusterView, database: Database) -> bool:
-    """Whether another condition explains why there is no leader, or two, or what the leader is adding."""
+    """Return whether another condition explains the missing leader, the second leader or the pending addition."""
     pair = view.leader(database)
     if pair is None:
         found = why(view, database)
@@ -273,7 +289,7 @@ def _is_told(view: ClusterView, database: Database) -> bool:
 
 @condition("no-connection")
 def no_connection(view: ClusterView, files: Files) -> Iterator[Check]:
-    """A finding for each pair of followers without a connection. Without a leader, other conditions say more."""
+    """Report each pair of followers without a connection. If there is no leader, other conditions are more specific."""
     for database in DATABASES:
         if view.leader(database) is not None:
             for one, other in health.unconnected(view, database):
@@ -296,8 +312,11 @@ def no_connection(view: ClusterView, files: Files) -> Iterator[Check]:
 
 @condition("no-northd", forbids=False)
 def no_northd(view: ClusterView, files: Files) -> Iterator[Check]:
-    """Judged only where the NODE_IPS of every Ready pod is known: its ovn-northd asks those addresses. A table of pods
-    tells neither that nor since when they are Ready, and may be older than the Deployment's list."""
+    """Warn if no Ready pod lists both leaders in its NODE_IPS, which are the addresses that its ovn-northd uses.
+
+    The check needs the NODE_IPS of every Ready pod, so it is skipped for a table of pods. A table shows neither
+    NODE_IPS nor Ready times, and its pods may predate the Deployment's current value.
+    """
     if not view.knows(Fact.READY_SINCE):
         return
     pods = [pod for pod in view.pods_of(CENTRAL) if pod.ready and not pod.terminating]
@@ -309,7 +328,7 @@ def no_northd(view: ClusterView, files: Files) -> Iterator[Check]:
     hosts = {host for _, host in leaders.values()}
     if any(hosts <= set(listed) for listed in lists):
         return
-    # The leader that fewer of them know gives way.
+    # Transfer away from the leader that fewer pods list.
     database = min(leaders, key=lambda one: sum(leaders[one][1] in listed for listed in lists))
     node, host = leaders[database]
     command = f"ovn-appctl -t {database.control} cluster/failure-test transfer-leadership"

@@ -1,4 +1,4 @@
-"""Members whose node has another address, is gone or down, or would not get their pod again."""
+"""Conditions for members whose node has a new address, is deleted or down, or cannot run their pod."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from harness.util.quoting import word
 
 @condition("address-changed", explains=("ALIVE", "HALFWAY", "DRIFT", "PODS", "label", "not-in-node-ips"))
 def address_changed(view: ClusterView, files: Files) -> Iterator[Check]:
-    """A finding for each node that runs ovn-central for nothing while a member has no node."""
+    """Report each node that runs ovn-central without being a member while some member has no node."""
     members, strangers = homeless(view)
     for member, node in zip(members, strangers, strict=False):
         pod = view.central_pod(node.name)
@@ -32,7 +32,7 @@ def address_changed(view: ClusterView, files: Files) -> Iterator[Check]:
 
 @condition("node-object-gone", explains=("ALIVE", "HALFWAY", "DRIFT", "PODS"))
 def node_object_gone(view: ClusterView, files: Files) -> Iterator[Check]:
-    """A finding for each silent member whose address no node has, unless a node may have moved from there."""
+    """Report each unresponsive member whose address no node has, unless a node's address change may explain it."""
     members, strangers = homeless(view)
     for member in members[len(strangers) :]:
         databases = " and ".join(member.databases)
@@ -47,7 +47,7 @@ def node_object_gone(view: ClusterView, files: Files) -> Iterator[Check]:
 
 @condition("dead-and-drained", explains=("ALIVE", "PODS"))
 def dead_and_drained(view: ClusterView, files: Files) -> Iterator[Check]:
-    """A finding for each node that is down while a pod has nowhere to go."""
+    """Report each member whose node is down and whose replacement pod cannot be scheduled."""
     waiting = [pod.name for pod in view.pods_of(CENTRAL) if pod.active and pod.node is None]
     down: dict[str, list[Server]] = {}
     for database in DATABASES:
@@ -70,7 +70,7 @@ def dead_and_drained(view: ClusterView, files: Files) -> Iterator[Check]:
 
 @condition("closed-node")
 def closed_node(view: ClusterView, files: Files) -> Iterator[Check]:
-    """A finding for each member whose node would not get a new pod of ovn-central, whatever label it has."""
+    """Report each member whose node would not accept a new ovn-central pod, regardless of the ovn-central label."""
     members = health.all_member_hosts(view)
     for node in view.nodes:
         if node.ready and node.address in members and (closed := placement.closed(view, node)) is not None:
@@ -82,7 +82,7 @@ def closed_node(view: ClusterView, files: Files) -> Iterator[Check]:
 
 @condition("label", explains=("DRIFT",))
 def label(view: ClusterView, files: Files) -> Iterator[Check]:
-    """A finding for each node that has the label and no member, or a member and no label."""
+    """Report each labeled node that is not a member, and each member that lacks the label."""
     if not view.knows(Fact.LABELLED):
         return
     members = health.all_member_hosts(view)
@@ -90,7 +90,7 @@ def label(view: ClusterView, files: Files) -> Iterator[Check]:
     placed = {node.name for node in view.labelled()}
     for node in view.nodes:
         if node.address in listed and node.name not in placed and view.central_pod(node.name) is not None:
-            # A member that has lost its pod already is seen to be silent.
+            # A member that has already lost its pod is reported as unresponsive instead.
             seen = f"{node.name} is a member and has no label {'='.join(view.label)}"
             why = "once its pod is restarted, by whatever rollout, it has nowhere to go"
             yield Seen(seen, why, evidence=_labels(node), hosts=(node.address,))
@@ -107,7 +107,10 @@ def _labels(node: Node) -> tuple[str, ...]:
 
 @condition("not-in-node-ips", explains=("label", "PODS", "DRIFT", "HALFWAY"))
 def not_in_node_ips(view: ClusterView, files: Files) -> Iterator[Check]:
-    """A finding for each pod that can't start because NODE_IPS lacks its node. Of members other findings say more."""
+    """Report each non-member whose pod cannot start because NODE_IPS lacks its address.
+
+    Other conditions cover members.
+    """
     if not view.knows(Fact.NODE_IPS) or not view.node_ips:
         return
     members = health.all_member_hosts(view)
@@ -124,11 +127,11 @@ def not_in_node_ips(view: ClusterView, files: Files) -> Iterator[Check]:
         )
 
 
-# -- members whose server is heard, and whose node or pod Kubernetes has lost -----------------------------------------
+# -- Members whose servers respond although their node or pod is unavailable --
 
 
 def _heard(view: ClusterView) -> Iterator[Node]:
-    """The nodes of members that take part in both databases."""
+    """Yield the nodes of members whose configured servers all respond."""
     told = [{one.host: one for one in configured(view, database)} for database in DATABASES]
     for node in view.nodes:
         servers = [one[node.address] for one in told if node.address in one]

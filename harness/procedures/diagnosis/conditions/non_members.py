@@ -1,4 +1,4 @@
-"""Servers that run outside of a cluster, or only join it."""
+"""Conditions for servers that run outside the cluster or are still joining it."""
 
 from __future__ import annotations
 
@@ -32,12 +32,12 @@ from harness.util.quoting import word
 from harness.util.tagged_text import tag
 
 _OF_TWO_CLUSTERS = ("LEADER", "ALIVE", "GHOST", "PODS", "HALFWAY", "DRIFT", "label")
-"""General findings that a second cluster causes."""
+"""The general findings that a second cluster causes."""
 
 
 @condition("LAST-COPY", explains=("second-cluster", "kicked-server", *_OF_TWO_CLUSTERS))
 def last_copy(view: ClusterView, files: Files) -> Iterator[Check]:
-    """A finding for each node with rows that the leader's cluster may lack."""
+    """Report each node that may have rows which are missing from the leader's cluster."""
     copies = all_copies(view, files)
     found: dict[str, list[DatabaseCopy]] = {}
     for database in DATABASES:
@@ -48,12 +48,16 @@ def last_copy(view: ClusterView, files: Files) -> Iterator[Check]:
 
 
 def _last_copy_finding(view: ClusterView, node: str, held: list[DatabaseCopy], files: Files) -> Check:
-    """Where nobody has seen the leaders' directories, their clusters may have been made from these copies."""
+    """Build the LAST-COPY finding for the copies ``held`` on ``node``.
+
+    If the leaders' directories were not inspected, also ask for a listing. Their clusters may have been recovered from
+    these copies.
+    """
     databases = tuple(copy.database for copy in held)
     leaders = {db: pair for db in databases if (pair := view.leader(db)) is not None}
     names, others = " and ".join(map(str, databases)), list(dict.fromkeys(pair[0] for pair in leaders.values()))
     other = " and ".join(others)
-    # A newcomer may have joined one cluster with nb, and the other one with sb.
+    # A new node may have joined one cluster for nb and the other cluster for sb.
     apart = {name for db in DATABASES for name, one in view.statuses(db) if health.is_foreign(view, db, one)}
     whole = (name for name in (*others, *dict(view.statuses(databases[0]))) if name not in {node, *apart})
     kept = keeping(view, next(whole, others[0]), node)
@@ -97,7 +101,7 @@ def _last_copy_finding(view: ClusterView, node: str, held: list[DatabaseCopy], f
 
 @condition("second-cluster", explains=_OF_TWO_CLUSTERS)
 def second_cluster(view: ClusterView, files: Files) -> Iterator[Check]:
-    """A finding for each node with servers of another cluster; servers that only join have another finding."""
+    """Report each node whose servers belong to another cluster. Joining servers have a separate condition."""
     found: dict[str, list[tuple[Database, MemberStatus]]] = {}
     copies = all_copies(view, files)
     for database in DATABASES:
@@ -124,13 +128,16 @@ def second_cluster(view: ClusterView, files: Files) -> Iterator[Check]:
             forbids_all=True,
         )
     if not found:
-        for database in outsiders.doubtful(view, files):  # a server that waits to leave is restarted first
+        for database in outsiders.doubtful(view, files):  # A server that is stuck leaving must be restarted first.
             if not all(status.status.startswith(("leaving", "joining")) for _, status in view.statuses(database)):
                 yield _suspicion(view, database)
 
 
 def _suspicion(view: ClusterView, database: Database) -> Check:
-    """The servers that answer may be the second cluster: a server outside keeps its files until that is known."""
+    """Return a finding that the responding servers may be the second cluster.
+
+    The servers outside that cluster must keep their files until this is resolved.
+    """
     hosts = health.member_hosts(view, database)
     inside = list(dict.fromkeys(view.name_at(host) for host in hosts))
     outside = [node.name for node in outsiders.outside_of(view, database)]
@@ -145,7 +152,8 @@ def _suspicion(view: ClusterView, database: Database) -> Check:
     if asked and any(pod.ready for pod in pods):
         todo = "clear no file, and add what these print"
         asked = tuple(every_status(db, view.namespace) for db in DATABASES)
-    if down := [node.name for node in view.nodes if node.name in outside and not node.ready]:  # no file can be read
+    # The files on these nodes cannot be read.
+    if down := [node.name for node in view.nodes if node.name in outside and not node.ready]:
         keep = " ".join((f"recover --copy {word(inside[0])}", *(f"--gone {word(name)}" for name in down)))
         todo = f"clear no file, and start {' and '.join(down)} again; if it is gone for good, ovnswap plan {keep}"
         asked = ()
@@ -163,7 +171,7 @@ def _suspicion(view: ClusterView, database: Database) -> Check:
 
 @condition("kicked-server", explains=("HALFWAY", "PODS", "DRIFT", "label"))
 def kicked_server(view: ClusterView, files: Files) -> Iterator[Check]:
-    """A finding for each server outside, unless the servers outside may be the cluster that has the data."""
+    """Report each node that failed to join, unless the servers outside the cluster may be the ones with the data."""
     if not outsiders.doubtful(view, files):
         for node, pod in outsiders.find(view):
             said = []
@@ -183,7 +191,7 @@ def kicked_server(view: ClusterView, files: Files) -> Iterator[Check]:
 
 @condition("one-database-only", explains=("DRIFT",))
 def one_database_only(view: ClusterView, files: Files) -> Iterator[Check]:
-    """A finding for each host that only one of the two configurations has, unless the other may be of a new cluster."""
+    """Report each host that is a member of only one database, unless the other database may be a new cluster."""
     members = {database: health.member_hosts(view, database) for database in DATABASES}
     if not all(members.values()):
         return
@@ -207,19 +215,19 @@ def one_database_only(view: ClusterView, files: Files) -> Iterator[Check]:
 
 
 def _listed(view: ClusterView, database: Database, words: str) -> list[str]:
-    """Evidence from the list of servers in the status that counts; nothing without such a status."""
+    """Return a line of evidence about the server list in the authoritative status, if there is such a status."""
     teller = health.teller(view, database)
     return [f"{database} status of {teller[0]}: Servers: {words}"] if teller is not None else []
 
 
 @condition("pending-addition", explains=("LEADER", "ALIVE", "HALFWAY", "PODS", "DRIFT", "label"))
 def pending_addition(view: ClusterView, files: Files) -> Iterator[Check]:
-    """A finding for each server that joins."""
+    """Report each server that is joining a database."""
     members = health.all_member_hosts(view)
     for database in DATABASES:
         for joiner in joiners(view, database):
             if joiner.host in members and not joiner.phase:
-                continue  # a member of the other database alone: that condition tells of it
+                continue  # The one-database-only condition reports a member of only the other database.
             waits = reason(view, database, joiner)
             if is_stuck(view, database, joiner) and is_cut_off(joiner):
                 todo, commands = let_in(view, database, joiner)
@@ -246,7 +254,7 @@ def pending_addition(view: ClusterView, files: Files) -> Iterator[Check]:
 
 @condition("starts-anew", explains=("ALIVE", "PODS"))
 def starts_anew(view: ClusterView, files: Files) -> Iterator[Check]:
-    """A finding for each server that says so while another one leads its cluster."""
+    """Report each server that has just started empty and leads only itself, while another server leads the cluster."""
     for report in view.reports:
         pair = view.leader(report.database)
         if pair is None or not report.error.startswith(statements.ANEW):
@@ -267,7 +275,7 @@ def starts_anew(view: ClusterView, files: Files) -> Iterator[Check]:
 
 @condition("dropped-database", explains=("ALIVE", "PODS"))
 def dropped_database(view: ClusterView, files: Files) -> Iterator[Check]:
-    """A finding for each member whose own server knows nothing of the cluster, while another one leads it."""
+    """Report each member whose server says that it has no cluster, while the database has a leader."""
     for database in DATABASES:
         for server in configured(view, database) if view.leader(database) is not None else ():
             report = server.report

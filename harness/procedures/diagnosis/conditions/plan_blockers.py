@@ -1,5 +1,4 @@
-"""Conditions that are also among a plan's own checks (:mod:`harness.procedures.diagnosis.plan_checks`), with the same
-ids."""
+"""Conditions that reuse the preflight checks in :mod:`harness.procedures.diagnosis.plan_checks`, with the same IDs."""
 
 from __future__ import annotations
 
@@ -22,12 +21,12 @@ from harness.util.tagged_text import find_tag, has_tag
 
 
 def refused(checks: Iterable[Check], name: str) -> list[Check]:
-    """The refusals among a plan's own ``checks`` that have this id."""
+    """Return the refusals in ``checks`` that have the ID ``name``."""
     return [check for check in checks if check.id == name and check.verdict == preflight.REFUSED]
 
 
 def _open(checks: Iterable[Check]) -> Iterator[Check]:
-    """The ``checks`` that are not ok, without their advice: the way out is searched for later."""
+    """Return the ``checks`` that are not ok, without their advice, so that a remedy is searched for later."""
     return (replace(check, todo="", commands=()) for check in checks if check.verdict != preflight.OK)
 
 
@@ -38,15 +37,18 @@ PODS = Condition(id="PODS", find=lambda view, files: refused(plan_checks.pods(vi
 
 @condition("VERSION", forbids=False, general=True)
 def release(view: ClusterView, files: Files) -> Iterator[Check]:
-    """A warning, because only plans that kick before NODE_IPS is changed are refused for it. If the release is unknown,
-    the advice to kick begins with looking it up."""
+    """Warn about a Kube-OVN release that deletes its database after a kick.
+
+    This is only a warning, because only plans that kick before changing NODE_IPS are refused. If the release is
+    unknown, any advice to kick starts with looking it up.
+    """
     for check in refused(plan_checks.version(view, kick_first=True), "VERSION"):
         yield replace(check, verdict=WARN)
 
 
 @condition("ROLLOUT", general=True)
 def rollout(view: ClusterView, files: Files) -> Iterator[Check]:
-    """At most one finding: pods of more than one template, or a rollout that is held."""
+    """Report a rollout that is paused, or whose pods use more than one template."""
     workload = view.workload(CENTRAL)
     pods = [pod for pod in view.pods_of(CENTRAL) if pod.active and pod.node]
     templates = len({pod.template for pod in pods})
@@ -60,7 +62,7 @@ def rollout(view: ClusterView, files: Files) -> Iterator[Check]:
         todo += f"paused it, then: kubectl rollout resume {at}"
     else:
         seen = f"another rollout of {CENTRAL} is under way: its pods have {templates} templates"
-        is_stuck = view.knows(Fact.LABELLED) and workload.replicas > len(view.labelled())  # a pod finds no node
+        is_stuck = view.knows(Fact.LABELLED) and workload.replicas > len(view.labelled())  # A pod cannot be scheduled.
         todo = "" if is_stuck else f"wait until it is done: kubectl rollout status {at}"
     evidence = tuple(f"pod {pod.name}: template {pod.template or '?'}" for pod in pods)
     yield Seen(seen, "the order in which its pods restart can't be chosen", todo, (), evidence)
@@ -68,7 +70,7 @@ def rollout(view: ClusterView, files: Files) -> Iterator[Check]:
 
 @condition("GHOST", explains=("ALIVE",), general=True)
 def ghost(view: ClusterView, files: Files) -> Iterator[Check]:
-    """The refusals of the plans' check with the same name."""
+    """Report the refusals of the GHOST preflight check, with the server IDs as evidence."""
     for check in _open(refused(plan_checks.raft(view), "GHOST")):
         database, host = Database(check.databases[0]), check.hosts[0]
         here, _ = health.ghosts_at(view, database, host)
@@ -78,7 +80,7 @@ def ghost(view: ClusterView, files: Files) -> Iterator[Check]:
 
 @condition("ALIVE", explains=("PODS",), general=True)
 def silent_member(view: ClusterView, files: Files) -> Iterator[Check]:
-    """The refusals of the plans' check with the same name, with what other servers say about that member."""
+    """Report the refusals of the ALIVE preflight check, with evidence from the other servers."""
     for check in _open(refused(plan_checks.raft(view), "ALIVE")):
         servers = [s for name in check.databases for s in configured(view, Database(name)) if s.host in check.hosts]
         waits = next((words for one in servers if (words := plan_checks.awaited(view, one.database, one.host))), "")

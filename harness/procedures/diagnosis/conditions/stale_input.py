@@ -1,4 +1,4 @@
-"""What is wrong with the texts about a cluster: they are out of date, not understood, or incomplete."""
+"""Conditions for pasted input that is outdated, unrecognized or incomplete."""
 
 from __future__ import annotations
 
@@ -16,12 +16,12 @@ from harness.procedures.steps.command_lines import every_status
 from harness.util.quoting import word
 
 MOST = 10
-"""Lines that a finding names as its evidence."""
+"""The maximum number of input lines that a finding quotes as evidence."""
 
 
 @condition("changed-since")
 def changed_since(view: ClusterView, files: Files) -> Iterator[Check]:
-    """One finding for all parts of the cluster that a command may have changed since they were looked at."""
+    """Report, in one finding, all parts of the cluster that a later command in the input may have changed."""
     told = [one for one in view.remarks if one.outdated]
     if not told:
         return
@@ -50,7 +50,7 @@ def _quoted(one: Remark) -> str:
 
 @condition("not-understood", forbids=False)
 def not_understood(view: ClusterView, files: Files) -> Iterator[Check]:
-    """One finding for all lines that may tell of a fault and were not understood."""
+    """Report, in one finding, all unrecognized input lines that may indicate a problem."""
     told = [one for one in view.remarks if not one.outdated]
     if told:
         more = f", and {len(told) - 1} more" if len(told) > 1 else ""
@@ -64,7 +64,7 @@ def not_understood(view: ClusterView, files: Files) -> Iterator[Check]:
 
 @condition("partly-told", general=True)
 def partly_told(view: ClusterView, files: Files) -> Iterator[Check]:
-    """A text has a status or the pods alone, and lacks the rest: one finding for all that is missing."""
+    """Report, in one finding, the database statuses or the pod list that the input lacks."""
     told = [f"{database} status of {node}" for database in DATABASES for node, _ in view.statuses(database)]
     told += ["the pods"] * pods_are_listed(view)
     missing = {str(db): every_status(db, view.namespace) for db in DATABASES if is_untold(view, db)}

@@ -1,4 +1,4 @@
-"""What is wrong with the files of members: their storage, their disk, and what kube-ovn-monitor does about it."""
+"""Conditions for damaged storage, failing disks, leftover files, and files replaced by kube-ovn-monitor."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ from harness.util.quoting import Expression
 
 @condition("inconsistent-data")
 def inconsistent_data(view: ClusterView, files: Files) -> Iterator[Check]:
-    """A finding for each server whose storage has an error; a full disk has a condition of its own."""
+    """Report each server with a storage error. Disk errors and replaced files have separate conditions."""
     for report in view.reports:
         said = storage_of(report)
         if said is not None and said != "ok" and not WORDS.search(said) and not is_replaced(said):
@@ -43,12 +43,12 @@ def inconsistent_data(view: ClusterView, files: Files) -> Iterator[Check]:
 
 
 def is_replaced(said: str) -> bool:
-    """Whether the server is fine, and only its file has been replaced."""
+    """Return whether a storage status means that the server is healthy but its file was replaced."""
     return said.endswith(" is standalone")
 
 
 def storage_of(report: Report) -> str | None:
-    """What a server says about its storage, even if it answered nothing else."""
+    """Return the storage status that a server reported, even if it returned no cluster status."""
     if report.status is not None:
         return report.status.storage and report.status.storage.strip()
     return report.error.removeprefix("status: ") if report.error.startswith("status: ") else None
@@ -56,7 +56,7 @@ def storage_of(report: Report) -> str | None:
 
 @condition("replaced-file")
 def replaced_file(view: ClusterView, files: Files) -> Iterator[Check]:
-    """A finding for each server whose file in the directory is not its own."""
+    """Report each server whose database file was replaced by a standalone copy."""
     for report in view.reports:
         said = storage_of(report) or ""
         if not is_replaced(said):
@@ -75,18 +75,18 @@ def replaced_file(view: ClusterView, files: Files) -> Iterator[Check]:
 
 
 def _all_storage(view: ClusterView, database: Database) -> str:
-    """A command that prints the state of every server's storage."""
+    """Return a command that prints the storage status of every server."""
     pods = f"$(kubectl get pod {kubectl.namespaced(view)} -l app={CENTRAL} -o name)"
     return f"for p in {pods}; do {lines.storage_line(view, database, '$p', Expression('$p'))}; done"
 
 
 WORDS = re.compile(r"no space left|disk full|quota exceeded|read-only file system|input/output error", re.I)
-"""What the operating system says when a write fails for good."""
+"""The operating system's error messages for a permanent write failure."""
 
 
 @condition("disk-full", explains=("ALIVE", "PODS"))
 def disk_full(view: ClusterView, files: Files) -> Iterator[Check]:
-    """A finding for each server that has given up after a failed write, or names the disk."""
+    """Report each server that has stopped after a failed write or reports a disk error."""
     for database in DATABASES:
         for report in (one for one in view.reports if one.database is database):
             status = report.status
@@ -104,7 +104,7 @@ def disk_full(view: ClusterView, files: Files) -> Iterator[Check]:
                 "it takes part in nothing until it is started again, and a restart on a full disk damages the file",
                 f"make room on {report.node}, then restart its pod",
                 (
-                    *stopped,  # it would put what it could write of a copy in the place of nb's file
+                    *stopped,  # Stop the monitor first, or it would replace the nb file with a truncated copy.
                     kubectl.in_pod(view, report.node, f"df -h {kubectl.DIRECTORY_IN_POD}"),
                     kubectl.restart(view, report.node, DATABASES),
                     kubectl.until_it_votes(view, database, host),
@@ -118,8 +118,10 @@ def disk_full(view: ClusterView, files: Files) -> Iterator[Check]:
 
 @condition("damaged-file", explains=("ALIVE", "PODS"))
 def damaged_file(view: ClusterView, files: Files) -> Iterator[Check]:
-    """A finding for each member whose container ends again and again, while one of its databases follows the leader and
-    the other has long been silent. A member that is starting, or is cut off, looks alike for a while."""
+    """Report each crash-looping member with one server that has a leader and one that has long been unresponsive.
+
+    The delay is required because a starting or partitioned member briefly shows the same symptoms.
+    """
     for database, other in (DATABASES, DATABASES[::-1]):
         well = {one.host for one in configured(view, other) if one.status is not None and one.status.has_leader}
         for server in configured(view, database) if view.leader(database) is not None else ():
@@ -139,7 +141,10 @@ def damaged_file(view: ClusterView, files: Files) -> Iterator[Check]:
 
 @condition("storage-not-asked", forbids=False)
 def storage_not_asked(view: ClusterView, files: Files) -> Iterator[Check]:
-    """One finding for all servers that nobody has asked. Without a leader a database has other troubles first."""
+    """Report, in one finding, all servers whose storage status is unknown.
+
+    Databases without a leader are skipped, because they have a more urgent problem.
+    """
     if view.knows(Fact.STORAGE):
         return
     untold = {db: [node for node, status in view.statuses(db) if status.storage is None] for db in DATABASES}
@@ -169,7 +174,7 @@ def unread_file(view: ClusterView, files: Files) -> Iterator[Check]:
 
 @condition("FILES", forbids=False, general=True)
 def stale_files(view: ClusterView, files: Files) -> Iterator[Check]:
-    """A warning for each node that is in neither raft nor NODE_IPS and has files, or a saved raft header alone."""
+    """Warn about each node that is in neither Raft nor NODE_IPS but has database files or a saved Raft header."""
     members = health.all_member_hosts(view)
     for node in view.nodes:
         names = files[node.name].databases if node.name in files else ()

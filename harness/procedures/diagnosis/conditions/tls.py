@@ -1,4 +1,4 @@
-"""Servers that run and do not accept each other, because of TLS."""
+"""Conditions for running servers that cannot connect to each other because of TLS."""
 
 from __future__ import annotations
 
@@ -13,19 +13,25 @@ from harness.procedures.diagnosis.stray_servers import other_scheme
 
 
 def _switched(view: ClusterView) -> tuple[str, tuple[str, ...]]:
-    """(what a server that is made now speaks, the databases whose members speak something else); "" if none does."""
+    """Return the protocol that a new server would use, and the databases whose members use a different one.
+
+    The protocol is "" if there is no mismatch.
+    """
     central = view.workload(CENTRAL)
     given = [central.env] if central is not None else []
     given += [pod.env for pod in view.pods_of(CENTRAL) if pod.active]
     said = next((env["ENABLE_SSL"] for env in given if "ENABLE_SSL" in env), None)
-    own = "tcp" if said in ("", "false") else "ssl"  # as start-db.sh reads it
+    own = "tcp" if said in ("", "false") else "ssl"  # Interpret the value as start-db.sh does.
     names = tuple(str(db) for db in DATABASES if said is not None and other_scheme(view, db, own))
     return own if names else "", names
 
 
 @condition("tls-off", explains=("majority-away", "LEADER", "ALIVE", "PODS", "ROLLOUT"))
 def tls_off(view: ClusterView, files: Files) -> Iterator[Check]:
-    """One finding for both databases. It is the cause of all that is silent meanwhile."""
+    """Report that TLS was disabled although the members use it. One finding covers both databases.
+
+    This also explains every unresponsive member.
+    """
     own, names = _switched(view)
     if own == "tcp":
         yield Seen(
@@ -41,7 +47,7 @@ def tls_off(view: ClusterView, files: Files) -> Iterator[Check]:
 
 @condition("tls-rotation", explains=("ALIVE",))
 def tls_rotation(view: ClusterView, files: Files) -> Iterator[Check]:
-    """A finding for each member that runs, as Kubernetes says, and that its leader has no TLS connection to."""
+    """Report each member that has a Ready pod but no TLS connection to its leader."""
     for database in DATABASES:
         pair = view.leader(database)
         if pair is None or not pair[1].address.startswith("ssl:"):
@@ -68,7 +74,10 @@ def tls_rotation(view: ClusterView, files: Files) -> Iterator[Check]:
 
 @condition("tls-switched", general=True)
 def tls_switched(view: ClusterView, files: Files) -> Iterator[Check]:
-    """One finding for both databases. Only plans that let a server join, or join anew, are refused for it."""
+    """Report that TLS was enabled although the members use plain TCP. One finding covers both databases.
+
+    Only plans in which a server joins or rejoins are refused.
+    """
     own, names = _switched(view)
     if own == "ssl":
         yield Seen(
