@@ -128,12 +128,12 @@ _HOMES = {
     "resume_change": "harness.operations.changes",
     "run": "harness.runner",
 }
-"""The module of each name, and its name there if that is another one. ``procedures`` is a package."""
+"""The module that defines each name, as ``module:name`` if it has another name there. ``procedures`` is a package."""
 
 import_module("harness.compat").install()
 import_module("harness.util.compiled").install()
 
-if not TYPE_CHECKING:  # type checkers know the names above, and complain about any other
+if not TYPE_CHECKING:  # Hide this function from type checkers, so that they reject names that are not imported above.
 
     def __getattr__(name: str) -> object:
         if name == "procedures":

@@ -1,7 +1,6 @@
-"""The entry point of ``ovnswap``, also ``python -m harness``.
+"""The entry point of ``ovnswap`` and ``python -m harness``.
 
-It imports the commands only when it is run: every worker of a rehearsal imports the main module of the process that
-started it.
+The commands are imported inside :func:`main`, because every rehearsal worker imports its parent's main module.
 """
 
 from __future__ import annotations
@@ -11,7 +10,7 @@ from typing import NoReturn
 
 
 def main() -> NoReturn:
-    """Run the command line of this process."""
+    """Run the command given in ``sys.argv``."""
     from harness.util import compiled
     from harness.util.signals import held
 

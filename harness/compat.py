@@ -1,13 +1,13 @@
-"""Lets modules and names of earlier releases go on working. ``released_names.txt`` says where they are now.
+"""Keep the modules and names of earlier releases importable. ``released_names.txt`` lists their current locations.
 
-To move or rename something that was released, add it there, and change all other code to the new name. A line is
+To move or rename a released name, add it to that file and update all other code to the new name. The line format is:
 
     old.module new.module OLD=:NEW OLD=other.module:NEW !instead OLD OLD
 
-``new.module`` has all names that the line does not mention; it is ``-`` if there is none. ``:NEW`` is in
-``new.module``, or in the old one if that still exists; commas make a tuple; a Python literal can stand there, too.
-Names behind ``!`` have no successor: they can be imported, and a call says what does their work instead.
-``old.* new.* a b`` moves modules, and ``old.* new a b`` makes one of them.
+``new.module`` provides every name that the line does not mention. Write ``-`` if there is no such module. ``:NEW``
+refers to ``new.module``, or to the old module if that still exists. Comma-separated names form a tuple, and a Python
+literal is also accepted. Names after ``!`` have no successor. They can be imported, but calling them raises an error
+that names the alternative. ``old.* new.* a b`` moves several modules, and ``old.* new a b`` merges them into one.
 """
 
 from __future__ import annotations
@@ -28,19 +28,19 @@ TABLE = Path(__file__).with_name("released_names.txt")
 
 
 class Released(NamedTuple):
-    """What became of a released module."""
+    """The current locations of a released module's names."""
 
     module: str
-    """Where its names are now; "" if nowhere."""
+    """The module that now provides the names, or "" if there is none."""
     names: dict[str, str]
-    """Old name -> ``module:name`` of today, or a literal."""
+    """Maps an old name to its current ``module:name``, or to a literal."""
     gone: dict[str, str]
-    """Old name without a successor -> what does its work."""
+    """Maps an old name without a successor to the suggested alternative."""
 
 
 @cache
 def table() -> dict[str, Released]:
-    """All released modules that are gone, or have lost names."""
+    """Return the released modules that were removed or have lost names."""
     return dict(entry for line in TABLE.read_text(encoding="utf-8").splitlines() for entry in _read(line.split()))
 
 
@@ -64,7 +64,7 @@ def _read(words: list[str]) -> Iterator[tuple[str, Released]]:
 
 
 def released(module: str, name: str) -> object:
-    """What ``name`` was in the released ``module``. Raises AttributeError if it had no such name."""
+    """Resolve ``name`` of the released ``module``. Raise AttributeError if the name is unknown."""
     there = None if name.startswith("__") else table().get(module)
     if f"{module}.{name}" in table():
         return import_module(f"{module}.{name}")
@@ -89,12 +89,12 @@ def _refuse(old: str, instead: str, *_: object, **__: object) -> None:
 
 
 def cells(places: Sequence[Any], faults: Sequence[Any]) -> frozenset[tuple[int, str]]:
-    """The matrix of steps and faults that ``places`` and ``faults`` make."""
+    """Return every combination of a step number from ``places`` and a fault name from ``faults``."""
     return frozenset((place.step, fault.name) for place in places for fault in faults)
 
 
 def takes_part(view: Any, node: Any) -> bool:
-    """Whether a server runs on ``node`` that raft counts as alive, in either database."""
+    """Check whether ``node`` runs a live member of either database."""
     live_hosts = import_module("harness.cluster.health").live_hosts
     return any(node.address in live_hosts(view, database) for database in import_module("harness.cluster").DATABASES)
 
@@ -103,35 +103,35 @@ def takes_part(view: Any, node: Any) -> bool:
 
 
 def _look_up_in(module: ModuleType) -> None:
-    """Let ``module`` answer for the names that it had."""
+    """Add a ``__getattr__`` to ``module`` that resolves its released names."""
 
     def look_up(name: str) -> object:
         if PathFinder.find_spec(f"{module.__name__}.{name}", vars(module).get("__path__", [])) is not None:
-            raise AttributeError(name)  # a module that was not imported yet: the import goes on and does it
+            raise AttributeError(name)  # This submodule is not imported yet, so let the import system load it.
         return released(module.__name__, name)
 
     vars(module).setdefault("__getattr__", look_up)
-    if any(old.startswith(f"{module.__name__}.") for old in table()):  # it was a package
+    if any(old.startswith(f"{module.__name__}.") for old in table()):  # The module used to be a package.
         vars(module).setdefault("__path__", [])
 
 
 class _Gone:
-    """Makes a module that only knows where its names are now."""
+    """A loader for removed modules. It creates an empty module that forwards to the new locations."""
 
     def create_module(self, spec: ModuleSpec) -> None:
-        """The usual one."""
+        """Use the default module creation."""
 
     def exec_module(self, module: ModuleType) -> None:
         _look_up_in(module)
 
     def get_code(self, name: str) -> CodeType | None:
-        """For ``python -m``."""
+        """Return the code of the successor module, so that ``python -m`` works with the old name."""
         spec = find_spec(table()[name].module or "harness")
         return spec.loader.get_code(spec.name) if spec and spec.loader and hasattr(spec.loader, "get_code") else None
 
 
 class _Present:
-    """Loads a module of today as its own ``loader`` does, and lets it answer for the names that it had."""
+    """A wrapper around the loader of an existing module. It adds the module's released names after loading."""
 
     def __init__(self, loader: Any) -> None:
         self._loader = loader
@@ -145,7 +145,7 @@ class _Present:
 
 
 class Finder:
-    """Finds released modules that are gone, and adds to the others the names that they had."""
+    """An import finder that provides removed modules and adds released names to existing ones."""
 
     @classmethod
     def find_spec(
@@ -155,14 +155,14 @@ class Finder:
             return None
         for finder in sys.meta_path:
             spec = None if finder is cls else finder.find_spec(name, path, target)
-            if spec is not None and spec.loader is not None and spec.origin is not None:  # no mere folder
+            if spec is not None and spec.loader is not None and spec.origin is not None:  # Skip plain directories.
                 spec.loader = _Present(spec.loader)  # type: ignore[assignment]
                 return spec
         return ModuleSpec(name, _Gone(), is_package=True) if name in table() else None  # type: ignore[arg-type]
 
 
 def install() -> None:
-    """Called once, by ``import harness``."""
+    """Register :class:`Finder` and patch the modules that are already imported. ``import harness`` calls this once."""
     sys.meta_path.insert(0, Finder)
     for name, module in list(sys.modules.items()):
         if name.partition(".")[0] in PACKAGES and name != "harness":
@@ -173,7 +173,7 @@ def install() -> None:
 
 
 def stubs() -> Iterator[tuple[str, str]]:
-    """(path, text) of a stub for each released module that is gone: type checkers run no code to find names."""
+    """Yield (path, content) of a stub for each removed module, because type checkers do not run import hooks."""
     for old, there in table().items():
         path = old.replace(".", "/")
         if old.startswith("harness.") and not list(TABLE.parents[1].glob(f"{path}*")):

@@ -1,8 +1,8 @@
-"""The errors with which a run can end.
+"""The errors that can end a run.
 
-Each says what was seen, why it matters and what to do next, and has an exit code like kubectl's: 0 done, 1 failed, 2
-usage, 3 refused, 4 stopped at a safe point, 5 stopped and needs attention, 6 locked, 7 inconclusive, 8 drift or plan
-stale, 130 interrupted.
+Each error states the problem, its cause and the fix, and has an exit code in the style of kubectl: 0 done, 1 failed, 2
+usage, 3 refused, 4 stopped at a safe point, 5 stopped and needs attention, 6 locked, 7 inconclusive, 8 drift or stale
+plan, 130 interrupted.
 """
 
 from __future__ import annotations
@@ -28,9 +28,9 @@ class ExitCode(IntEnum):
 
 
 class OvnswapError(Exception):
-    """Base of the errors that a user sees.
+    """The base class of user-facing errors.
 
-    Attributes: ``seen`` (what was observed), ``why`` (why it matters), ``todo`` (what to do or type next).
+    ``seen`` is the problem, ``why`` is its cause or consequence, and ``todo`` is the fix or the next command to run.
     """
 
     exit_code: ExitCode = ExitCode.FAILED
@@ -48,7 +48,7 @@ class OvnswapError(Exception):
 
 
 class BadInput(OvnswapError):
-    """What the user gave can't be used; nothing was touched."""
+    """The user's input is invalid. Nothing was changed."""
 
     exit_code = ExitCode.USAGE
 
@@ -58,8 +58,10 @@ _UNFORESEEN = (ValueError, TypeError, LookupError, AttributeError, ArithmeticErr
 
 @contextmanager
 def reading(name: str) -> Iterator[None]:
-    """Around whatever reads the user's file ``name``: what the reader did not foresee is :class:`BadInput` too, because
-    files get cut, edited and mixed up in more ways than anybody thinks of."""
+    """Convert unexpected errors that occur while parsing the user's file ``name`` to :class:`BadInput`.
+
+    Files can be truncated, edited or mixed up in more ways than a parser can check explicitly.
+    """
     try:
         yield
     except _UNFORESEEN as error:
@@ -70,53 +72,53 @@ def reading(name: str) -> Iterator[None]:
 
 
 class NothingToDo(BadInput):
-    """What was asked for is so already; nothing was touched."""
+    """The cluster is already in the requested state. Nothing was changed."""
 
 
 class Refused(OvnswapError):
-    """A preflight check said no; nothing was changed."""
+    """A preflight check failed. Nothing was changed."""
 
     exit_code = ExitCode.REFUSED
 
 
 class PlanStale(OvnswapError):
-    """The saved plan was made for another cluster, or for this one as it was before; nothing was changed."""
+    """The saved plan is for another cluster, or for an earlier state of this one. Nothing was changed."""
 
     exit_code = ExitCode.STALE
 
 
 class Locked(OvnswapError):
-    """Somebody else works on this cluster; nothing was changed."""
+    """Another run is working on this cluster. Nothing was changed."""
 
     exit_code = ExitCode.LOCKED
 
 
 class StepFailed(OvnswapError):
-    """A step was carried out, or begun, and did not reach its "done when"."""
+    """A step was started but did not reach its completion condition."""
 
     exit_code = ExitCode.NEEDS_ATTENTION
 
 
 class Inconclusive(OvnswapError):
-    """The outcome of a mutation is unknown: look at the cluster before anything is tried again."""
+    """The outcome of a mutation is unknown. Check the state of the cluster before retrying."""
 
     exit_code = ExitCode.INCONCLUSIVE
 
 
 class StoppedSafe(OvnswapError):
-    """The run stopped where the cluster may be left as it is, because it was asked to."""
+    """The run stopped at a safe point on request."""
 
     exit_code = ExitCode.STOPPED_SAFE
 
 
 class Interrupted(OvnswapError):
-    """The operator stopped the run; the journal says where."""
+    """The operator interrupted the run. The journal records the step."""
 
     exit_code = ExitCode.INTERRUPTED
 
 
 class WaitTimeout(Exception):
-    """A condition did not come true in time. ``reason`` says what was awaited."""
+    """A wait timed out. ``reason`` describes the condition that was not met."""
 
     def __init__(self, reason: str, timeout: float) -> None:
         super().__init__(f"waited {timeout:g} s for {reason}")
@@ -124,5 +126,5 @@ class WaitTimeout(Exception):
         self.timeout = timeout
 
     def __reduce__(self) -> tuple[type[WaitTimeout], tuple[str, float]]:
-        """It is raised in worker processes, too."""
+        """Support pickling, because worker processes also raise this error."""
         return type(self), (self.reason, self.timeout)

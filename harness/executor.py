@@ -1,8 +1,8 @@
-"""The interface of every backend.
+"""The interface that every backend implements.
 
-An executor looks at the cluster, changes it (one method for each action of an operator), and lets time pass. Its clock
-counts *cluster seconds*: virtual in ``sim``, scaled in ``ovsdb``, real elsewhere. Time passes only in ``wait`` and
-``sleep``; planned faults happen there.
+An executor observes the cluster, changes it (one method per operator action) and waits. Its clock counts *cluster
+seconds*, which are virtual in ``sim``, scaled in ``ovsdb`` and real in the other backends. Time advances only in
+``wait`` and ``sleep``, and planned faults are injected during those calls.
 """
 
 from __future__ import annotations
@@ -27,8 +27,11 @@ T = TypeVar("T")
 
 
 class Capability(Enum):
-    """What an executor may offer besides an operator's actions. RAFT_EVENTS: what servers write to their files;
-    ORDERED_EVENTS: the events of all files in order of time; NODE_COMMANDS: :class:`NodeCommands`."""
+    """Optional features of an executor.
+
+    RAFT_EVENTS provides the records that servers write to their files. ORDERED_EVENTS means that the events of all
+    files are in chronological order. NODE_COMMANDS means that the executor implements :class:`NodeCommands`.
+    """
 
     FAULTS = "faults"
     PARTITIONS = "partitions"
@@ -42,7 +45,7 @@ class Capability(Enum):
 
 @dataclass(frozen=True, slots=True)
 class Reply:
-    """What a command answered: exit code, text without the final newline."""
+    """The exit code of a command, and its output without the final newline."""
 
     code: int
     text: str
@@ -53,17 +56,18 @@ class Reply:
 
 
 def said(text: str) -> str:
-    """The text of a tool without the final newline, and without the line that ovs-appctl adds to an error."""
+    """Return a tool's output without the final newline and without the line that ovs-appctl appends to an error."""
     lines = text.rstrip("\n").split("\n")
     return "\n".join(lines[:-1] if len(lines) > 1 and lines[-1].endswith("server returned an error") else lines)
 
 
 @dataclass(frozen=True, slots=True)
 class Timing:
-    """How long things take on this executor, in cluster seconds, for deadlines and tests.
+    """Typical durations on an executor, in cluster seconds. Deadlines and tests are derived from them.
 
-    ``election`` is the longest undisturbed election (T + 1 s random range, and some slack); ``restart`` the usual time
-    from a pod's deletion until its replacement is Ready; ``poll`` the interval between the looks of a wait.
+    ``election`` is the longest fault-free election: the election timer, a random delay of up to 1 s, and some slack.
+    ``restart`` is the usual time from a pod's deletion until its replacement is Ready. ``poll`` is the polling
+    interval.
     """
 
     election: float
@@ -72,16 +76,16 @@ class Timing:
 
 
 class Executor(Protocol):
-    """A cluster on which a procedure runs.
+    """The cluster on which a procedure runs.
 
-    Mutations return when the API accepted them, not when they took effect. They raise
-    :class:`harness.errors.Inconclusive` when it is unknown whether they were accepted, and
-    :class:`harness.errors.StepFailed` when the API refused.
+    A mutation returns as soon as the API has accepted it, which may be before it takes effect. It raises
+    :class:`harness.errors.StepFailed` if the API rejects it, and :class:`harness.errors.Inconclusive` if the outcome is
+    unknown.
     """
 
     @property
     def name(self) -> str:
-        """``sim``, ``ovsdb``, ``kind`` or ``kube``."""
+        """The backend name: ``sim``, ``ovsdb``, ``kind`` or ``kube``."""
 
     @property
     def capabilities(self) -> frozenset[Capability]: ...
@@ -92,39 +96,42 @@ class Executor(Protocol):
     # -- observe ------------------------------------------------------------------------------------------------
 
     def identity(self) -> str:
-        """The user as whom the cluster knows this program, "" if it does not tell."""
+        """Return the user name that the cluster authenticates this program as, or "" if it is not available."""
 
     def now(self) -> float:
-        """Cluster seconds since the executor was made."""
+        """Return the cluster seconds since the executor was created."""
 
     def view(self) -> ClusterView:
-        """Look at everything: nodes, pods, workloads, and ``cluster/status`` of nb and sb on every node with a pod."""
+        """Query the nodes, pods and workloads, and ``cluster/status`` of nb and sb on every node with a pod."""
 
     def status(self, database: Database, node: str) -> Report:
-        """``cluster/status`` from the server on ``node``."""
+        """Query ``cluster/status`` of the server on ``node``."""
 
     def status_text(self, database: Database, node: str) -> Reply:
-        """The same as text, as an operator would read it."""
+        """Return the unparsed ``cluster/status`` output of the server on ``node``."""
 
     def configuration(self, database: Database, node: str) -> Mapping[str, str]:
-        """The latest configuration in that server's file: full sid -> address. Empty if it can't be read."""
+        """Return the latest configuration in the server's file (full ID to address). It is empty if unreadable."""
 
     def files(self, node: str) -> NodeFiles:
-        """What lies in the database directory of ``node``."""
+        """Inspect the database directory of ``node``."""
 
     def rollout_status(self, kind: str, workload: str) -> RolloutStatus: ...
 
     # -- act ----------------------------------------------------------------------------------------------------
 
     def kick(self, database: Database, via: str, server: str) -> Reply:
-        """``ovn-appctl cluster/kick`` on the server of node ``via``; ``server`` is a sid, a prefix or an address."""
+        """Run ``ovn-appctl cluster/kick`` on node ``via``. ``server`` is a server ID, an ID prefix or an address."""
 
     def move_leadership(self, database: Database, via: str) -> Reply:
-        """Make the leader on node ``via`` hand over: ``cluster/failure-test transfer-leadership``. A compaction that is
-        asked for leaves the leader where it is (measured on 3.1.0)."""
+        """Request a leadership transfer from the leader on node ``via``.
+
+        This uses ``cluster/failure-test transfer-leadership``. A requested compaction does not transfer leadership
+        (measured on 3.1.0).
+        """
 
     def backup(self, database: Database, via: str) -> Reply:
-        """Copy the database out as a standalone file; the reply's text is the path."""
+        """Back up the database to a standalone file. The reply contains the path."""
 
     def label_node(self, node: str, key: str, value: str | None) -> None:
         """Set a label, or remove it when ``value`` is None."""
@@ -136,7 +143,7 @@ class Executor(Protocol):
     def set_env(self, kind: str, workload: str, name: str, value: str) -> None: ...
 
     def patch_rollout(self, workload: str, *, min_ready_seconds: int | None = None) -> None:
-        """Patch fields of a Deployment that change no pod."""
+        """Patch Deployment fields that do not affect the pod template."""
 
     def pause(self, workload: str) -> None: ...
 
@@ -145,44 +152,56 @@ class Executor(Protocol):
     def delete_pod(self, pod: str) -> None: ...
 
     def delete_pods(self, app: str) -> tuple[str, ...]:
-        """Delete every pod labelled ``app=<app>``; returns their names."""
+        """Delete every pod with the label ``app=<app>``, and return their names."""
 
     def remove_directory(self, node: str, names: tuple[str, ...] = ()) -> Reply:
-        """Remove what lies in the database directory of ``node`` (the page's ``rm -rf``), or the files ``names``."""
+        """Delete the files ``names`` from the database directory of ``node``.
+
+        Without ``names``, delete all contents, like the ``rm -rf`` in the Kube-OVN documentation.
+        """
 
     def set_aside(self, node: str, names: tuple[str, ...]) -> Reply:
-        """Rename the files ``names`` in the database directory of ``node``, as far as they are there: each stays beside
-        its old place, as ``NAME.aside-...``. The reply's text says what was renamed."""
+        """Rename the files ``names`` in the database directory of ``node`` to ``NAME.aside-...``.
+
+        Missing files are skipped. The reply lists the renamed files.
+        """
 
     def found_cluster(self, database: Database, node: str, source: str = "") -> Reply:
-        """Make a new cluster of one server from the file of ``database`` on ``node``, whose server does not run, or
-        from the file ``source`` beside it: ``ovsdb-tool cluster-to-standalone`` and ``create-cluster``. The old file
-        keeps its content, and has a second name before the new one takes its place. The reply's text is that name."""
+        """Bootstrap a single-server cluster from the file of ``database`` on ``node``, whose server must be stopped.
+
+        ``source`` selects another file in the same directory. This runs ``ovsdb-tool cluster-to-standalone`` and
+        ``create-cluster``. The old file is preserved under a second name before the new file replaces it. The reply
+        contains that name.
+        """
 
     def restore(self, database: Database, via: str, path: Path) -> Reply:
-        """``ovsdb-client restore``: replace all rows by those in the backup ``path``, in one transaction of the server
-        on node ``via``."""
+        """Replace all rows with those of the backup ``path``, in one transaction on the server on node ``via``.
+
+        This runs ``ovsdb-client restore``.
+        """
 
     def reset_agents(self) -> Reply:
-        """``sb-cluster-state-reset`` of every ovn-controller: the log of sb has begun anew."""
+        """Run ``sb-cluster-state-reset`` on every ovn-controller, which is needed after the log of sb has restarted."""
 
     def remove_chassis(self, node: str) -> Reply:
-        """Delete the chassis of ``node`` (its name, or the address of one that Kubernetes has forgotten) from sb. The
-        reply's text is its id, "" if there was none."""
+        """Delete the chassis of ``node`` from sb. The reply contains its ID, or "" if there was no chassis.
+
+        ``node`` is a node name, or an address if the Node object has been deleted.
+        """
 
     # -- time ---------------------------------------------------------------------------------------------------
 
     def wait(self, condition: Callable[[], T | None], timeout: float, reason: str) -> T:
-        """Let time pass until ``condition`` returns something true, and return it.
+        """Wait until ``condition`` returns a truthy value, and return that value.
 
-        Raises :class:`WaitTimeout` after ``timeout`` cluster seconds.
+        Raise :class:`WaitTimeout` after ``timeout`` cluster seconds.
         """
 
     def sleep(self, seconds: float) -> None:
-        """Let time pass (an operator who reads, thinks or types)."""
+        """Wait for ``seconds`` cluster seconds, for example to simulate an operator's delay between commands."""
 
     def close(self) -> None:
-        """Remove everything that this executor made. Safe to call twice."""
+        """Remove everything that this executor created. This method is idempotent."""
 
 
 def previous_log(executor: Executor, pod: str, lines: int) -> Reply:
@@ -195,68 +214,69 @@ def previous_log(executor: Executor, pod: str, lines: int) -> Reply:
 
 
 class NodeCommands(Protocol):
-    """What a person does to a node, or a runbook; labs with a modelled Kubernetes support it."""
+    """Further operations that an operator or a runbook performs. Labs that simulate Kubernetes support them."""
 
     def cordon(self, node: str, unschedulable: bool) -> None: ...
 
     def delete_node(self, node: str) -> None:
-        """Remove the Node object; the machine goes on."""
+        """Delete the Node object. The machine keeps running."""
 
     def stop_machine(self, node: str) -> None:
-        """Stop the kubelet and all containers of ``node`` for good."""
+        """Permanently stop the kubelet and all containers on ``node``."""
 
     def convert_file(self, database: Database, node: str) -> Reply:
-        """``ovsdb-tool cluster-to-standalone`` of a member's file, to :attr:`Database.standalone` beside it."""
+        """Run ``ovsdb-tool cluster-to-standalone`` on a member's file, writing :attr:`Database.standalone`."""
 
     def use_converted(self, database: Database, node: str) -> Reply:
-        """Put that copy in the place of the member's file."""
+        """Replace the member's file with the result of :meth:`convert_file`."""
 
     def restart_rollout(self, kind: str, workload: str) -> None: ...
 
 
 class LabExecutor(Executor, Protocol):
-    """An executor that made its own cluster, in which faults can be injected."""
+    """An executor that creates its own cluster and supports fault injection."""
 
     @property
     def faults(self) -> frozenset[FaultKind]:
         """The faults that this executor supports."""
 
     def inject(self, fault: Fault) -> bool:
-        """Inject ``fault`` now; returns whether it changed anything (a crash of a dead server does not).
+        """Inject ``fault`` now, and return whether it had an effect. Crashing a stopped server has none.
 
-        Raises :class:`harness.errors.BadInput` for a fault that this executor does not support, or an unknown node.
+        Raise :class:`harness.errors.BadInput` for an unsupported fault or an unknown node.
         """
 
     def arm(self, plan: FaultPlan) -> None:
-        """Inject the plan's faults at their times, counted from now, while time passes in ``wait`` and ``sleep``."""
+        """Schedule the plan's faults relative to the current time. They are injected during ``wait`` and ``sleep``."""
 
     def felt(self, fault: Fault) -> int:
-        """For a kind of :data:`harness.cluster.faults.LATENT`: how often it has had an effect on its nodes since the
-        executor was made."""
+        """Count how often a :data:`harness.cluster.faults.LATENT` fault has affected its nodes on this executor."""
 
     def fired(self) -> tuple[tuple[float, Fault, bool], ...]:
-        """(cluster seconds, fault, whether it changed anything) of every fault so far."""
+        """Return (cluster seconds, fault, whether it had an effect) for every fault injected so far."""
 
     def client(self) -> Client:
-        """The client workload of this cluster (one for each executor)."""
+        """Return the client workload. Each executor has exactly one."""
 
     def raft_events(self) -> Sequence[RaftEvent]:
-        """What servers have written to their files since the last call; the first call returns everything in the files.
+        """Return the records that servers have written since the last call. The first call returns all records.
 
-        In the order of each file. Empty where files can't be read.
+        The events of each file are in order. The result is empty if the backend cannot read the files.
         """
 
     def overhear(self, listen: Callable[[Letter], None]) -> bool:
-        """Call ``listen`` for every message between servers from now on; False where messages can't be read."""
+        """Call ``listen`` for every future message between servers. Return False if the backend cannot do this."""
 
     def at_next_election(
         self, databases: tuple[Database, ...], nodes: tuple[str, ...], act: Callable[[], None]
     ) -> bool:
-        """Call ``act`` once, when one of ``databases`` elects its next leader and before ``nodes`` hear from it; False
-        where that moment can't be caught."""
+        """Call ``act`` once, after one of ``databases`` elects its next leader and before ``nodes`` learn of it.
+
+        Return False if the backend cannot intercept that moment.
+        """
 
     def check_files(self, database: Database) -> Reply | None:
-        """What ``ovsdb-tool check-cluster`` says of all files of ``database`` together; None where there are none."""
+        """Run ``ovsdb-tool check-cluster`` on all files of ``database``. Return None if there are no files."""
 
     def rows(self, database: Database, node: str) -> frozenset[str] | None:
-        """The marker rows that the server on ``node`` serves now; None if it does not answer."""
+        """Return the marker rows that the server on ``node`` currently serves, or None if it does not respond."""

@@ -1,7 +1,7 @@
-"""Clusters for the length of a test.
+"""Temporary clusters for tests.
 
-A backend may offer two methods beyond the executor interface: ``leftovers()`` names what is still there after ``close``
-(processes, namespaces, files), ``where()`` says where a kept cluster's files are.
+A backend may provide two methods in addition to the executor interface. ``leftovers()`` lists the processes, namespaces
+and files that remain after ``close``. ``where()`` returns the location of a kept cluster's files.
 """
 
 from __future__ import annotations
@@ -17,14 +17,18 @@ from harness.tape import Tape
 
 
 class Lab:
-    """Makes clusters on the backend of the running test; they are gone when the test is over.
+    """A factory for clusters on the current test's backend.
 
-    Calling it makes one that lives until the end of the test. :meth:`closing` makes one for a ``with`` block, as a
-    Hypothesis test needs, whose examples share one fixture.
+    Call it to create a cluster that is removed when the test ends. In a Hypothesis test, all examples share one
+    fixture, so use :meth:`closing` to limit a cluster to a ``with`` block.
     """
 
     def __init__(self, backend: str, *, keep: bool = False, time_scale: float | None = None, nodes: int = 3) -> None:
-        """``keep`` leaves clusters and files behind, and ``kept`` says where; ``time_scale`` overrides every spec's."""
+        """Create the factory.
+
+        With ``keep``, clusters and files are not removed, and ``kept`` lists their locations. ``time_scale`` overrides
+        the value in every spec.
+        """
         self.backend = backend
         self.kept: list[str] = []
         self._keep = keep
@@ -33,16 +37,16 @@ class Lab:
         self._open = ExitStack()
 
     def __call__(self, spec: ClusterSpec | None = None, tape: Tape | None = None) -> LabExecutor:
-        """A new cluster: formed, settled, every member a caught-up voter. See :func:`harness.executors.create`.
+        """Create a healthy cluster in which every member is a caught-up voter. See :func:`harness.executors.create`.
 
-        Without ``spec`` it has as many members as the marker ``ovn(nodes=...)`` says. ``tape`` decides the choices of a
-        simulation (default: nothing bad happens).
+        Without ``spec``, the marker ``ovn(nodes=...)`` sets the number of members. ``tape`` is the schedule of a
+        simulation, and defaults to the fault-free schedule.
         """
         return self._open.enter_context(self.closing(spec, tape))
 
     @contextmanager
     def closing(self, spec: ClusterSpec | None = None, tape: Tape | None = None) -> Iterator[LabExecutor]:
-        """The same for the length of a ``with`` block."""
+        """Create a cluster that is removed at the end of the ``with`` block."""
         spec = spec or ClusterSpec(members=self._nodes)
         if self._time_scale is not None:
             spec = replace(spec, time_scale=self._time_scale)
@@ -57,5 +61,5 @@ class Lab:
                 raise AssertionError(f"left behind on {self.backend}: {', '.join(left)}")
 
     def close(self) -> None:
-        """Remove every cluster, each even if another can't be removed or the run is being interrupted."""
+        """Remove every cluster, even if one of the removals fails or is interrupted."""
         self._open.close()

@@ -1,8 +1,8 @@
-"""The pytest side: options, markers and fixtures for scenarios, and the line that says what ran where.
+"""The pytest plugin: options, markers and fixtures for scenarios, and a summary of the tests on each backend.
 
-Loads wherever ovnswap is installed, so it stays out of the way of runs that have nothing to do with it: every option
-begins with ``--ovn-``, no backend is imported before a test asks for one, and nothing is printed unless a test ran on a
-backend or a ``--ovn-`` option was given.
+The plugin loads wherever ovnswap is installed, so it must not affect unrelated test runs. Every option starts with
+``--ovn-``, and a backend is only imported when it is needed. Nothing is printed unless a test ran on a backend or an
+``--ovn-`` option was given.
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ if TYPE_CHECKING:
 
 EVERY = "*"
 OWN_PROPERTIES = ("backend", "seed", "unavailable", "kept")
-"""User properties ``ovn.<name>`` by which a test reports to the controller of xdist."""
+"""The ``ovn.<name>`` user properties that the plugin uses to send test data to the xdist controller."""
 
 MARKERS = (
     "ovn(backends=None, nodes=3): the backends this scenario is for, and the members of a bare `ovn()` cluster",
@@ -41,12 +41,12 @@ MARKERS = (
 )
 
 TAKE_MINUTES = ("kind",)
-"""Backends on which a scenario takes minutes: scenarios that are marked ``further`` are left out there."""
+"""Backends on which a scenario takes minutes. Scenarios marked ``further`` are deselected on them by default."""
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
 class Options:
-    """What the command line and the ini file ask for. ``asked`` is False when ``backends`` is only the default."""
+    """Settings from the command line and the ini file. ``asked`` is True if the command line selects backends."""
 
     backends: tuple[str, ...]
     asked: bool
@@ -113,13 +113,14 @@ def pytest_configure(config: pytest.Config) -> None:
         config.addinivalue_line("markers", marker)
     config.stash[OPTIONS] = options = read_options(config)
     if config.getoption("ovn_install"):
-        os.environ["LAB_INSTALL"] = config.getoption("ovn_install")  # for ci/lab.sh, also from xdist's workers
+        # Read by ci/lab.sh, which may also run in an xdist worker.
+        os.environ["LAB_INSTALL"] = config.getoption("ovn_install")
     if not hasattr(config, "workerinput"):
         config.pluginmanager.register(Tally(options), "ovnswap-tally")
 
 
 def read_options(config: pytest.Config) -> Options:
-    """The options as values. Raises :class:`pytest.UsageError` for a name that is no backend, or a scale <= 0."""
+    """Parse the options. Raise :class:`pytest.UsageError` for an unknown backend or a time scale <= 0."""
     given = config.getoption("ovn_backend")
     backends = backend_names(given or [config.getini("ovn_backend")], "--ovn-backend") or ("sim",)
     require = config.getoption("ovn_require_backend") or []
@@ -142,7 +143,7 @@ def read_options(config: pytest.Config) -> Options:
 
 
 def backend_names(values: Iterable[str], option: str) -> tuple[str, ...]:
-    """The backends named by ``values``, each once, in order. Raises :class:`pytest.UsageError` for any other word."""
+    """Return the unique backend names in ``values``. Raise :class:`pytest.UsageError` for an unknown name."""
     names = dict.fromkeys(name for value in values for name in re.split(r"[,\s]+", value) if name)
     for name in names:
         if name not in BACKENDS:
@@ -205,7 +206,7 @@ def pytest_itemcollected(item: pytest.Item) -> None:
 
 @pytest.hookimpl(trylast=True)
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
-    """Leave out what is marked ``further`` where a scenario takes minutes, and remember to say so."""
+    """Deselect scenarios marked ``further`` on slow backends, and record their number for the summary."""
     left_out = [] if config.stash[OPTIONS].every else [item for item in items if is_left_out(item)]
     if left_out:
         slow = [backend_of(item) for item in items if backend_of(item) in TAKE_MINUTES]
@@ -215,12 +216,12 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
 
 
 def is_left_out(item: pytest.Item) -> bool:
-    """Whether this test runs with ``--ovn-all`` only."""
+    """Check whether the test only runs with ``--ovn-all``."""
     return backend_of(item) in TAKE_MINUTES and item.get_closest_marker("further") is not None
 
 
 def backend_of(item: pytest.Item) -> str | None:
-    """The backend that a test runs on; None if it has to do with none."""
+    """Return the test's backend, or None if it does not use one."""
     callspec = getattr(item, "callspec", None)
     if callspec is not None and "ovn_backend" in callspec.params:
         return str(callspec.params["ovn_backend"])
@@ -233,7 +234,7 @@ def uses_seed(item: pytest.Item) -> bool:
 
 
 def seed_of(item: pytest.Item) -> int:
-    """``--ovn-seed``, else a number that is the same for this test in every run."""
+    """Return ``--ovn-seed`` if it is set, or else a stable seed derived from the test ID."""
     given = item.config.stash[OPTIONS].seed
     return zlib.crc32(item.nodeid.encode()) if given is None else given
 
@@ -264,15 +265,15 @@ def pytest_runtest_call(item: pytest.Item) -> Generator[None, None, None]:
 
 
 class Recorder:
-    """Takes down figures of a scenario, for ``--ovn-report`` and as JUnit properties ``ovn.<name>``."""
+    """Records a scenario's metrics for ``--ovn-report`` and as the JUnit properties ``ovn.<name>``."""
 
     def __init__(self, properties: list[tuple[str, object]]) -> None:
         self._properties = properties
 
     def __call__(self, **figures: object) -> None:
-        """Each may be anything that JSON can say, a dataclass or an enum; the last one of a name counts.
+        """Record metrics. A value may be JSON-serializable, a dataclass or an enum. The last value of a name wins.
 
-        Raises ValueError for the names in ``OWN_PROPERTIES``.
+        Raise ValueError for the reserved names in ``OWN_PROPERTIES``.
         """
         taken = [name for name in figures if name in OWN_PROPERTIES]
         if taken:
@@ -281,7 +282,7 @@ class Recorder:
             self._properties.append((f"ovn.{name}", json.loads(json.dumps(value, default=_plain))))
 
     def history(self, history: History) -> None:
-        """The client's side: the longest stall (cluster seconds) and the number of writes, for each database."""
+        """Record the client's longest stall (in cluster seconds) and its number of writes for each database."""
         from harness.cluster import DATABASES
 
         stalls, writes = {}, {}
@@ -300,13 +301,13 @@ def _plain(value: object) -> object:
 
 @pytest.fixture
 def ovn_backend(request: pytest.FixtureRequest) -> str:
-    """The backend of this test: one test for each that ``--ovn-backend`` asks for, with its name as id."""
+    """Return the test's backend. The test is parametrized over ``--ovn-backend``, with the backend name as its ID."""
     return str(request.param)
 
 
 @pytest.fixture
 def ovn(ovn_backend: str, request: pytest.FixtureRequest) -> Iterator[Lab]:
-    """``ovn(spec, tape=None)`` makes a cluster on this test's backend and removes it in the end."""
+    """Provide ``ovn(spec, tape=None)``, which creates a cluster on the test's backend. Teardown removes the cluster."""
     marker = request.node.get_closest_marker("ovn")
     nodes = marker.kwargs.get("nodes", 3) if marker else 3
     options = request.config.stash[OPTIONS]
@@ -320,22 +321,22 @@ def ovn(ovn_backend: str, request: pytest.FixtureRequest) -> Iterator[Lab]:
 
 @pytest.fixture
 def ovn_seed(request: pytest.FixtureRequest) -> int:
-    """``--ovn-seed``, else a number of this test's own. A failure prints it, and the line that replays it."""
+    """Return ``--ovn-seed``, or a stable seed for this test. A failure prints the seed and a replay command."""
     return seed_of(request.node)
 
 
 @pytest.fixture
 def ovn_record(request: pytest.FixtureRequest) -> Recorder:
-    """``ovn_record(name=value, ...)`` and ``ovn_record.history(history)``: figures for the report."""
+    """Provide ``ovn_record(name=value, ...)`` and ``ovn_record.history(history)`` to add metrics to the report."""
     return Recorder(request.node.user_properties)
 
 
 @pytest.fixture
 def real_ovsdb() -> None:
-    """For tests that start real processes themselves: skipped, or failed, like a scenario on ``ovsdb``."""
+    """Declare that a test starts real OVSDB processes. It is skipped or failed like a scenario on ``ovsdb``."""
 
 
-# -- what a failure says --------------------------------------------------------------------------------------------
+# -- failure reports ------------------------------------------------------------------------------------------------
 
 
 @pytest.hookimpl(wrapper=True)
@@ -353,7 +354,7 @@ def pytest_runtest_makereport(
 
 
 def replay_line(item: pytest.Item) -> str:
-    """The shell command that runs this test again, in the same way."""
+    """Return the shell command that reruns this test with the same settings."""
     options = item.config.stash[OPTIONS]
     words = ["pytest", item.nodeid]
     if uses_seed(item):
@@ -367,11 +368,11 @@ def replay_line(item: pytest.Item) -> str:
     return " ".join(f"'{word}'" if "[" in word and "'" not in word else shlex.quote(word) for word in words)
 
 
-# -- what ran where -------------------------------------------------------------------------------------------------
+# -- summary by backend ---------------------------------------------------------------------------------------------
 
 
 class Tally:
-    """Counts tests by backend and writes the report. With xdist it lives in the controller, which gets all results."""
+    """Counts tests by backend and writes the report. With xdist it runs in the controller, which gets all results."""
 
     def __init__(self, options: Options) -> None:
         self._options = options
@@ -442,7 +443,7 @@ class Tally:
 
 
 def updated(before: Mapping[str, Any] | None, report: pytest.TestReport) -> dict[str, Any]:
-    """What the report file says of a test after one more of its phases."""
+    """Return the test's report entry, updated with the result of one more phase (setup, call or teardown)."""
     properties = dict(report.user_properties)
     outcome = str(report.outcome)
     if hasattr(report, "wasxfail"):

@@ -1,7 +1,7 @@
-"""Hypothesis strategies for clusters, procedures, schedules, faults and whole rehearsals: for scenarios of your own.
+"""Hypothesis strategies for custom scenarios: clusters, procedures, schedules, faults and complete rehearsals.
 
-They shrink towards the plain case: three members, the documentation's versions, the guarded procedure, the happy
-schedule, an early fault. Needs the extra ``test`` (Hypothesis).
+Examples shrink towards the simplest case: three members, the versions in the documentation, the guarded procedure, the
+fault-free schedule and an early fault. This module requires the ``test`` extra (Hypothesis).
 """
 
 from __future__ import annotations
@@ -24,19 +24,19 @@ RELEASES = (
     Versions(kubernetes=(1, 20), kube_ovn="v1.13.15", ovs="3.5"),
     Versions(kubernetes=(1, 30), kube_ovn="v1.14.41", ovs="4.0"),
 )
-"""What is run together in the field, oldest raft rules first."""
+"""Version combinations that are used in production, ordered from the oldest Raft implementation to the newest."""
 
 NODE_FAULTS = (
     *(FaultKind.CRASH, FaultKind.PAUSE, FaultKind.RESUME, FaultKind.PARTITION),
     *(FaultKind.ONE_WAY, FaultKind.NODE_DOWN, FaultKind.NODE_UP),
 )
-"""Faults of one node after which its disk holds what it held."""
+"""Single-node faults that preserve the contents of the disk."""
 
 
 def clusters(
     members: Sequence[int] = (3, 5), spares: Sequence[int] = (0, 1), releases: Sequence[Versions] = RELEASES
 ) -> st.SearchStrategy[ClusterSpec]:
-    """Clusters whose numbers of members and spare nodes, and whose releases, are drawn from the arguments."""
+    """Generate cluster specs, sampling the member count, spare count and versions from the arguments."""
     return st.builds(
         ClusterSpec,
         members=st.sampled_from(members),
@@ -47,7 +47,7 @@ def clusters(
 
 
 def procedures(spec: ClusterSpec, names: Sequence[str] = ("guarded", "documented")) -> st.SearchStrategy[Wanted]:
-    """What can be asked for on a cluster by ``spec``: remove any member, add or swap in the first spare."""
+    """Generate requests for ``spec``: remove a member, add the first spare, or replace a member with that spare."""
     nodes = spec.node_names()
     members, spares = nodes[: spec.members], nodes[spec.members :]
     asked = [Wanted(name, "remove", node) for name in names for node in reversed(members)]
@@ -59,13 +59,13 @@ def procedures(spec: ClusterSpec, names: Sequence[str] = ("guarded", "documented
 
 
 def tapes(longest: int = 30) -> st.SearchStrategy[Tape]:
-    """Schedules: the first choices one by one, so that they shrink, the rest from a seed."""
+    """Generate schedules. The first choices are explicit so that they can shrink, and the rest come from a seed."""
     choices = st.lists(st.integers(0, 1000), max_size=longest)
     return st.builds(lambda given, seed: Tape(given, seed=seed), choices, st.integers(0, 2**32 - 1))
 
 
 def faults(spec: ClusterSpec, kinds: Sequence[FaultKind] = NODE_FAULTS) -> st.SearchStrategy[Fault]:
-    """One fault on one node."""
+    """Generate a fault on a single node."""
     return st.builds(
         lambda kind, node: Fault(kind, (node,)), st.sampled_from(kinds), st.sampled_from(spec.node_names())
     )
@@ -74,7 +74,7 @@ def faults(spec: ClusterSpec, kinds: Sequence[FaultKind] = NODE_FAULTS) -> st.Se
 def fault_plans(
     spec: ClusterSpec, kinds: Sequence[FaultKind] = NODE_FAULTS, *, within: float = 240.0, most: int = 2
 ) -> st.SearchStrategy[FaultPlan]:
-    """Up to ``most`` faults in order of time, at most ``within`` cluster seconds after the plan is armed."""
+    """Generate up to ``most`` faults in chronological order, within ``within`` cluster seconds of arming the plan."""
     timed = st.builds(TimedFault, st.floats(0, within, allow_nan=False), faults(spec, kinds))
     return st.lists(timed, max_size=most).map(lambda all_: FaultPlan(tuple(sorted(all_, key=lambda t: t.after))))
 
@@ -82,7 +82,7 @@ def fault_plans(
 def hits(
     spec: ClusterSpec, troubles: Sequence[NamedFault] = tuple(FAULTS.values()), *, steps: int = 30
 ) -> st.SearchStrategy[PlannedFault]:
-    """One fault at one of a procedure's first ``steps`` steps. If the run never gets there, nothing happens."""
+    """Generate a fault at one of the first ``steps`` steps. It is not injected if the run does not reach that step."""
     nodes = spec.node_names()
 
     def hit(step: int, position: Position, trouble: NamedFault, node: int) -> PlannedFault:
@@ -100,8 +100,10 @@ def cases(
     names: Sequence[str] = ("guarded", "documented"),
     most: int = 2,
 ) -> st.SearchStrategy[Case]:
-    """Whole rehearsals, for :func:`harness.rehearsal.single_run.run`: a cluster, a procedure, up to ``most`` troubles
-    in it, and a schedule."""
+    """Generate rehearsal cases for :func:`harness.rehearsal.single_run.run`.
+
+    Each case has a cluster, a procedure, up to ``most`` faults and a schedule.
+    """
 
     def of(spec: ClusterSpec) -> st.SearchStrategy[Case]:
         seeds = st.none() | st.integers(0, 2**32 - 1)
@@ -112,6 +114,6 @@ def cases(
 
 
 def _ordered(hits: Sequence[PlannedFault]) -> tuple[PlannedFault, ...]:
-    """The faults in the order in which they happen, each once."""
+    """Return the faults in injection order, without duplicates."""
     positions = list(Position)
     return tuple(sorted(dict.fromkeys(hits), key=lambda hit: (hit.step, positions.index(hit.position), str(hit))))

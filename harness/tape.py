@@ -1,9 +1,11 @@
-"""The tape: the list of choices that makes a simulated run repeatable.
+"""Schedules (tapes): the sequences of choices that make simulated runs reproducible.
 
-Every choice is drawn by name. 0 always means "nothing bad happens", so a tape of zeros (or an empty one) is the happy
-schedule and a shorter or smaller tape is a simpler run. A tape records what it gave, so any run can be replayed from
-``tape.taken`` whatever it was drawn from. A name says what is chosen and, after ": ", for whom, so that a tape can be
-read, and one choice changed without moving the others.
+The value 0 is always the fault-free choice. An empty or all-zero tape is therefore the fault-free schedule, and a
+shorter tape or smaller values give a simpler run. A tape records the values that it returns, so any run can be replayed
+from ``tape.taken``.
+
+Every choice has a name, which consists of the decision and, after ": ", the component that it applies to. Names make a
+tape readable, and allow one choice to be edited without shifting the others.
 """
 
 from __future__ import annotations
@@ -17,13 +19,13 @@ from dataclasses import dataclass
 from harness.errors import BadInput
 
 VERSION = 1
-"""Rises when choices get other names, another order or another meaning, so that old tapes can't be replayed."""
+"""The tape format version. Increment it when the names, order or meaning of choices change, which breaks replay."""
 LENGTH = 8000
-"""About as many choices as a swap of three members takes. Priorities change within this many."""
+"""The approximate number of choices in a replacement with three members. PCT change points fall within this range."""
 JITTER = 0.25
-"""The share of prioritised choices that are drawn evenly: with fixed priorities some elections would never end."""
+"""The weight of uniform noise in a prioritized choice. With fixed priorities, some elections would never finish."""
 
-_NUMBER = r"\d{1,4000}"  # Python reads no longer ones
+_NUMBER = r"\d{1,4000}"  # Python limits the number of digits that int() accepts.
 _HEAD = re.compile(rf"tape/({_NUMBER})")
 _SOURCE = re.compile(rf"happy|random (?P<seed>{_NUMBER})|pct(?P<depth>[1-9]\d?) (?P<of>{_NUMBER})")
 _TURN = re.compile(rf"turn (?P<at>{_NUMBER}) (?P<seed>{_NUMBER})")
@@ -32,7 +34,7 @@ _EDIT = re.compile(rf"(?P<name>[^;#=]+)#(?P<nth>{_NUMBER})=(?P<value>{_NUMBER})"
 
 @dataclass(frozen=True, slots=True, order=True)
 class Edit:
-    """The ``nth`` choice (from 1) called ``name`` is ``value``, whatever would have been drawn."""
+    """An override that sets the ``nth`` choice called ``name`` to ``value``. ``nth`` counts from 1."""
 
     name: str
     nth: int
@@ -44,7 +46,7 @@ class Edit:
 
 @dataclass(frozen=True, slots=True)
 class Turn:
-    """After ``at`` choices another seed draws the rest, evenly: the same way up to a point, another one from there."""
+    """A branch point. After ``at`` choices, the remaining ones are sampled uniformly with a new seed."""
 
     at: int
     seed: int
@@ -55,9 +57,12 @@ class Turn:
 
 @dataclass(frozen=True, slots=True)
 class Source:
-    """Where choices come from. ``seed`` None: all are 0. ``depth`` 0: each is drawn evenly. ``depth`` d: each name has
-    a priority, and d-1 names lose theirs on the way (PCT: Burckhardt and others, ASPLOS 2010, for delays instead of
-    threads). ``turns`` are followed in their order, and ``edits`` change single choices of all that."""
+    """The parameters that generate a schedule.
+
+    If ``seed`` is None, every choice is 0. If ``depth`` is 0, choices are sampled uniformly. With depth d, each name
+    has a priority, and priorities change at d-1 points. This is PCT (Burckhardt et al., ASPLOS 2010), applied to delays
+    instead of threads. ``turns`` are applied in order, and ``edits`` override individual choices.
+    """
 
     seed: int | None = None
     depth: int = 0
@@ -65,17 +70,17 @@ class Source:
     turns: tuple[Turn, ...] = ()
 
     def __str__(self) -> str:
-        """One line that :func:`parse` reads back."""
+        """Return the one-line form that :func:`parse` accepts."""
         drawn = f"pct{self.depth} {self.seed}" if self.depth else f"random {self.seed}"
         base = "happy" if self.seed is None else drawn
         return "; ".join([f"tape/{VERSION}", base, *map(str, self.turns), *map(str, self.edits)])
 
 
 def parse(text: str) -> Source:
-    """Read a tape's text: ``tape/1; happy|random SEED|pctDEPTH SEED; turn AT SEED; NAME#NTH=VALUE; ...``, turns and
-    choices as many as there are, on one line or several.
+    """Parse ``tape/1; happy|random SEED|pctDEPTH SEED; turn AT SEED; NAME#NTH=VALUE; ...``.
 
-    Raises :class:`BadInput` for a tape of another version, and for what is none.
+    The text may contain any number of turns and edits, on one or more lines. Raise :class:`BadInput` if it is invalid
+    or has another version.
     """
     head, *parts = [part.strip() for part in re.split(r"[;\n]", text) if part.strip()] or [""]
     version = _HEAD.fullmatch(head)
@@ -104,7 +109,7 @@ def parse(text: str) -> Source:
 
 
 class Tape:
-    """Choices from a list first, then from a source."""
+    """A schedule that returns explicit choices first, and then generated ones."""
 
     __slots__ = ("_counts", "_draw", "_edits", "_given", "_turns", "names", "seed", "taken")
 
@@ -118,7 +123,10 @@ class Tape:
         turns: Iterable[Turn] = (),
         length: int = LENGTH,
     ) -> None:
-        """``given`` is used up first; then as :class:`Source` says. ``length`` is how many choices are expected."""
+        """Use the ``given`` choices first, then generate choices as described in :class:`Source`.
+
+        ``length`` is the expected number of choices.
+        """
         self._given = given
         self._draw: Callable[[str, int], int] = _zero
         if seed is not None:
@@ -136,9 +144,9 @@ class Tape:
         return cls(seed=source.seed, depth=source.depth, edits=source.edits, turns=source.turns)
 
     def choose(self, name: str, n: int) -> int:
-        """A choice in ``range(n)`` for the decision called ``name``; a value on the tape beyond ``n`` wraps.
+        """Return a value in ``range(n)`` for the decision ``name``. Explicit values are reduced modulo ``n``.
 
-        Raises ValueError if ``n`` is not positive.
+        Raise ValueError if ``n`` is not positive.
         """
         if n <= 0:
             raise ValueError(f"choice {name!r} among {n} possibilities")
@@ -160,23 +168,23 @@ class Tape:
         return self._draw is _zero and not (self._edits or self._turns) and len(self.taken) >= len(self._given)
 
     def happy(self, names: Sequence[str]) -> bool:
-        """Whether the next choices are all 0 if they are called ``names``, in any order; then they are taken."""
+        """If all remaining choices are 0, record a 0 for each of ``names`` and return True."""
         if self.is_happy:
             self.taken.extend(bytes(len(names)))
             self.names.extend(names)
         return self.is_happy
 
     def wander(self, seed: int) -> None:
-        """From now on draw evenly by ``seed``."""
+        """Sample all further generated choices uniformly, using ``seed``."""
         self._draw = _Even(random.Random(seed)).draw
 
     @property
     def unused(self) -> tuple[str, ...]:
-        """Edits that were never used: they do not fit this run, or it did not get there."""
+        """The edits that were not applied, because they do not match this run or the run has not reached them."""
         return tuple(f"{name}#{nth}" for name, nth in self._edits)
 
     def deviations(self) -> tuple[Edit, ...]:
-        """Every choice so far that was not 0. With these edits the usual schedule becomes this run."""
+        """Return the nonzero choices so far. Applied to the fault-free schedule, these edits reproduce this run."""
         counts: Counter[str] = Counter()
         found = []
         for name, value in zip(self.names, self.taken, strict=True):
@@ -191,7 +199,7 @@ def _zero(name: str, n: int) -> int:
 
 
 class _Even:
-    """Draws evenly."""
+    """Samples choices uniformly."""
 
     __slots__ = ("_random",)
 
@@ -203,8 +211,10 @@ class _Even:
 
 
 class _Priorities:
-    """Some names are always slow, some always fast. At a change point the name that chooses next becomes the
-    slowest."""
+    """Samples choices by priority, so that some names are consistently slow and others consistently fast.
+
+    At a change point, the name of the next choice becomes the slowest.
+    """
 
     __slots__ = ("_at", "_chance", "_points", "_slowness")
 

@@ -1,4 +1,4 @@
-"""Raft and client addresses as OVSDB writes them: ``tcp:[10.0.0.1]:6643``, ``ssl:10.0.0.1:6643``, ``unix:s1.raft``."""
+"""Helpers for OVSDB addresses such as ``tcp:[10.0.0.1]:6643``, ``ssl:10.0.0.1:6643`` and ``unix:s1.raft``."""
 
 from __future__ import annotations
 
@@ -9,9 +9,9 @@ from functools import lru_cache
 
 @lru_cache(maxsize=4096)
 def host_of(address: str) -> str:
-    """The host part of an OVSDB address, without brackets; an address that has none (``unix:``) is returned whole.
+    """Return the host part of an OVSDB address, without brackets. A ``unix:`` address is returned unchanged.
 
-    A bare host is returned as it is, so that node addresses and raft addresses can be compared.
+    A bare host is also accepted, so that node addresses can be compared with Raft addresses.
     """
     scheme, colon, rest = address.partition(":")
     if not colon or scheme == "unix":
@@ -24,7 +24,7 @@ def host_of(address: str) -> str:
 
 
 def raft_address(host: str, port: int, scheme: str = "tcp") -> str:
-    """The address as Kube-OVN's start script writes it: host in brackets, IPv4 too."""
+    """Format an address like Kube-OVN's start script, which also puts IPv4 hosts in brackets."""
     return f"{scheme}:[{host}]:{port}"
 
 
@@ -34,8 +34,10 @@ _PATH = re.compile(r"[-A-Za-z0-9_./+:@~]+")
 
 @lru_cache(maxsize=4096)
 def is_raft_address(text: str) -> bool:
-    """Whether ``text`` is an address as a server has it: ``tcp:`` or ``ssl:`` with an IP address or a host's name and a
-    port, or ``unix:`` with a path (raft_address_validate() of ovsdb/raft.c)."""
+    """Check whether ``text`` is a valid server address (see raft_address_validate() in ovsdb/raft.c).
+
+    ``tcp:`` and ``ssl:`` need an IP address or a hostname, and a port. ``unix:`` needs a path.
+    """
     scheme, _, rest = text.partition(":")
     if scheme == "unix":
         return _PATH.fullmatch(rest) is not None
@@ -48,8 +50,10 @@ def is_raft_address(text: str) -> bool:
 
 
 def is_ip(text: str) -> bool:
-    """Whether ``text`` is an IPv4 or IPv6 address. One with a zone (``fe80::1%eth0``) is none that others could use,
-    and the standard library takes anything for a zone."""
+    """Check whether ``text`` is an IPv4 or IPv6 address without a zone.
+
+    Other hosts cannot use an address such as ``fe80::1%eth0``, and the standard library accepts any text as a zone.
+    """
     if "%" in text:
         return False
     try:
@@ -60,13 +64,13 @@ def is_ip(text: str) -> bool:
 
 
 def mentioned(text: str) -> tuple[str, ...]:
-    """The IPv4 and IPv6 addresses that a sentence mentions, without brackets, scheme and port, in its order."""
+    """Return the IP addresses in ``text`` in order of appearance, without brackets, scheme or port."""
     words = (word.rstrip(".;") for word in re.split(r"[\s,()=]+", text))
     return tuple(found for word in words if (found := _bare(word)))
 
 
 def _bare(word: str) -> str:
-    """The address in a word, "" if it is none."""
+    """Extract the IP address from ``word``, or return "" if it has none."""
     said = word.rstrip(":")
     host, _, port = said.rpartition(":")
     without = said[1:].partition("]")[0] if said.startswith("[") else host if port.isdigit() and ":" not in host else ""
@@ -75,10 +79,10 @@ def _bare(word: str) -> str:
 
 @lru_cache(maxsize=256)
 def split_list(value: str) -> tuple[str, ...]:
-    """The addresses of a NODE_IPS or OVN_DB_IPS value, in order; blanks around commas are dropped."""
+    """Split a NODE_IPS or OVN_DB_IPS value into addresses, ignoring whitespace around the commas."""
     return tuple(part.strip() for part in value.split(",") if part.strip())
 
 
 def join_list(addresses: tuple[str, ...]) -> str:
-    """The value that ``kubectl set env`` gets."""
+    """Format addresses as a value for ``kubectl set env``."""
     return ",".join(addresses)

@@ -1,8 +1,7 @@
-"""A backup of one database, as ``ovsdb-tool cluster-to-standalone`` writes it: whether it can be read to its end, what
-is in it, and of which installation it is.
+"""Validate and summarize database backups in the format of ``ovsdb-tool cluster-to-standalone``.
 
-Each record is a line ``OVSDB JSON LENGTH SHA1`` and LENGTH bytes; the first record is the schema (ovsdb(5), Database
-File Format).
+Each record consists of the line ``OVSDB JSON LENGTH SHA1`` and LENGTH bytes of data. The first record is the schema
+(ovsdb(5), Database File Format).
 """
 
 from __future__ import annotations
@@ -33,7 +32,7 @@ CONVERT_TIME = 600.0
 
 
 def damage(path: Path, database: Database) -> str:
-    """What is wrong with the copy of ``database`` at ``path``; "" if every record of it can be read."""
+    """Return the reason why ``path`` is not a valid backup of ``database``, or "" if every record is intact."""
     try:
         content = path.read_bytes()
     except OSError as error:
@@ -82,7 +81,7 @@ def convert_to_standalone(path: Path) -> str:
 
 
 def rows(path: Path) -> int | None:
-    """How many rows the copy at ``path`` has in all its tables; None if it can't be read."""
+    """Count the rows in all tables of the backup. Return None if the file is clustered or unreadable."""
     found: dict[tuple[str, str], bool] = {}
     try:
         if is_clustered(path):
@@ -97,7 +96,7 @@ def rows(path: Path) -> int | None:
 
 
 def as_standalone(records: Iterable[dict[str, Any]]) -> bytes:
-    """A file of these records, the schema first."""
+    """Serialize ``records`` as a standalone database file. The first record must be the schema."""
     lines = [json.dumps(record).encode() + b"\n" for record in records]
     return b"".join(
         b"OVSDB JSON %d %s\n%s" % (len(line), hashlib.sha1(line).hexdigest().encode(), line) for line in lines
@@ -105,36 +104,43 @@ def as_standalone(records: Iterable[dict[str, Any]]) -> bytes:
 
 
 def restore(path: str, database: Database, directory: str) -> str:
-    """The command that brings a lost database back from the copy. It is typed on the first node of NODE_IPS, while no
-    ovn-central pod runs: Kube-OVN's start script makes a cluster of a standalone file there, and discards it elsewhere
-    (``start-db.sh``, ``create_cluster`` of ovs-lib)."""
+    """Return the shell command that restores a lost database from the backup.
+
+    It must run on the first node of NODE_IPS while no ovn-central pod is running. Kube-OVN's start script bootstraps a
+    cluster from a standalone file on that node, and discards the file on other nodes (``start-db.sh``,
+    ``create_cluster`` in ovs-lib).
+    """
     return f"cp {word(path)} {word(f'{directory}/{database.file}')}"
 
 
-# -- what ovsdb-tool finds in it ---------------------------------------------------------------------------------------
+# -- inspection with ovsdb-tool ----------------------------------------------------------------------------------------
 
 TABLES = {
     Database.NB: ("Logical_Switch", "Logical_Switch_Port", "Logical_Router", "ACL", "Address_Set", "Load_Balancer"),
     Database.SB: ("Chassis", "Datapath_Binding", "Port_Binding", "Address_Set", "MAC_Binding"),
 }
-"""Tables whose rows are counted, for people."""
+"""The tables whose row counts appear in a backup's summary."""
 
 IDENTITY = "mac_prefix"
-"""An option that ovn-northd draws once for an installation, and keeps in nb and in sb (ovn-nb(5), NB_Global)."""
+"""An option that ovn-northd generates randomly once per installation and stores in nb and sb (ovn-nb(5), NB_Global)."""
 
 PACKED = {b"\x1f\x8b": "gunzip -k", b"\xfd7zXZ": "unxz -k", b"\x28\xb5\x2f\xfd": "unzstd"}
-"""How compressed files begin, and what unpacks them."""
+"""The magic numbers of compressed files, and the commands that decompress them."""
 
 MAX_BACKUP_BYTES = 4 << 30
 
 TOOL_TIME = 60.0
-"""Seconds that a tool may take."""
+"""The timeout for inspecting a backup with ovsdb-tool, in seconds."""
 
 
 @dataclass(frozen=True, slots=True)
 class BackupFile:
-    """``rows`` by table; ``identity`` is the installation's, "" if the file does not say; ``written`` is when;
-    ``schema`` is its version, which changes with OVN's releases; ``columns`` are the types of its ``TABLE.COLUMN``."""
+    """The summary of a backup.
+
+    ``rows`` has the row count of each table. ``identity`` identifies the installation, and is "" if unknown.
+    ``written`` is the modification time. ``schema`` is the schema version, which changes between OVN releases.
+    ``columns`` maps each ``TABLE.COLUMN`` to its type.
+    """
 
     path: Path
     database: Database
@@ -146,7 +152,7 @@ class BackupFile:
     columns: Mapping[str, str] = field(default_factory=dict)
 
     def words(self) -> str:
-        """What is in it, in one line."""
+        """Format the row counts as one line."""
         return ", ".join(f"{count} {table}" for table, count in self.rows.items())
 
 
@@ -179,7 +185,7 @@ def read_backup(path: Path) -> BackupFile:
         raise BadInput(
             f"{path} holds {name}", why="neither OVN_Northbound nor OVN_Southbound", todo="name another file"
         )
-    _tool(path, "show-log", str(path))  # reads every record: a file that was cut short ends with an error
+    _tool(path, "show-log", str(path))  # This reads every record, so it fails on a truncated file.
     with path.open("rb") as file:
         file.readline()
         tables = json.loads(file.readline())["tables"]  # The first record is the schema (ovsdb(5)).

@@ -1,4 +1,4 @@
-"""The row of an agent's node in sb, which stays when its machine is taken away."""
+"""Commands that delete a node's Chassis row, which remains in sb after the machine is removed."""
 
 from __future__ import annotations
 
@@ -12,13 +12,15 @@ done
 
 
 def found_by(node: str) -> tuple[str, str, str]:
-    """The column with the chassis' name, its table, and what is looked for there: the host's name or, for a node that
-    is called by its address, the end of its tunnels."""
+    """Return the column, table and condition that look up the chassis name of ``node``.
+
+    A node name is matched against the hostname, and an IP address against the tunnel endpoint.
+    """
     if is_ip(node):
         return "chassis_name", "Encap", f'ip="{node}"'
     return "name", "Chassis", f'hostname="{node}"'
 
 
 def removal(node: str) -> list[str]:
-    """The command that deletes the chassis of ``node``, for a machine on which sb's server runs. It prints its name."""
+    """Return the command that deletes the chassis of ``node`` and prints its name. It needs a local sb server."""
     return ["sh", "-c", _REMOVE, "chassis-del", *found_by(node)]

@@ -1,8 +1,9 @@
-"""A client's history: what it wrote, what was acknowledged, how long it was kept waiting.
+"""The history of a test client: its writes, their acknowledgements and the stalls between them.
 
-The client writes numbered marker rows into nb, one at a time, through the addresses that OVN_DB_IPS lists at that
-moment, and waits for what northd makes of each in sb. A write without an answer may still take effect (OVSDB is
-at-least-once: ovsdb(7), Understanding Cluster Consistency), so only acknowledged rows are promises.
+The client writes numbered marker rows to nb, one at a time, using the addresses currently in OVN_DB_IPS. It then waits
+for the corresponding row that ovn-northd creates in sb. An unacknowledged write may still take effect, because OVSDB
+has at-least-once semantics (ovsdb(7), Understanding Cluster Consistency). Only acknowledged rows are guaranteed to
+exist.
 """
 
 from __future__ import annotations
@@ -19,9 +20,9 @@ DUE = 1.0
 
 @dataclass(frozen=True, slots=True)
 class Write:
-    """One marker row. Times are cluster seconds; ``acknowledged`` is None while (or if) no answer came.
+    """The write of one marker row. Times are cluster seconds, and ``acknowledged`` is None until there is a response.
 
-    For nb the acknowledgement is the server's; for sb it is the moment when the client could read northd's row there.
+    In nb, the server acknowledges the write. In sb, it counts as acknowledged once the client can read northd's row.
     """
 
     database: Database
@@ -32,7 +33,7 @@ class Write:
 
 @dataclass(frozen=True, slots=True)
 class Regression:
-    """A row that a client read at ``seen`` and no longer at ``missed`` (cluster seconds)."""
+    """A row that a client read at ``seen`` but that was missing at ``missed``. Times are cluster seconds."""
 
     database: Database
     row: str
@@ -42,9 +43,11 @@ class Regression:
 
 @dataclass(frozen=True, slots=True)
 class History:
-    """All writes of one client between ``started`` and ``stopped`` (cluster seconds) in order, and rows that it read
-    once and missed later. ``rests`` are writes that it left out because they could only succeed: the times at which nb
-    would have acknowledged them, and sb shown them."""
+    """One client's writes and read regressions between ``started`` and ``stopped`` (cluster seconds).
+
+    ``writes`` is in chronological order. ``rests`` lists the writes that were skipped because they were certain to
+    succeed. Each item has the times at which nb would have acknowledged the row and sb would have shown it.
+    """
 
     started: float
     stopped: float
@@ -53,7 +56,7 @@ class History:
     rests: tuple[tuple[float, float], ...] = ()
 
     def acknowledged(self, database: Database, since: float = 0.0) -> tuple[str, ...]:
-        """Rows that ``database`` acknowledged at ``since`` or later."""
+        """Return the rows that ``database`` acknowledged at or after ``since``."""
         return tuple(
             w.row
             for w in self.writes
@@ -61,25 +64,25 @@ class History:
         )
 
     def longest_stall(self, database: Database) -> float:
-        """The longest time, in cluster seconds, in which ``database`` acknowledged nothing."""
+        """Return the longest time, in cluster seconds, for which ``database`` acknowledged no write."""
         return max(b - a for a, b in self.gaps(database))
 
     def stalls(self, database: Database, longer_than: float) -> tuple[tuple[float, float], ...]:
-        """(from, to) of every such gap longer than ``longer_than`` seconds."""
+        """Return the (start, end) of each gap between acknowledgements that exceeds ``longer_than`` seconds."""
         return tuple((a, b) for a, b in self.gaps(database) if b - a > longer_than)
 
     def stall_begun_within(self, database: Database, since: float, until: float) -> float:
-        """The longest such gap in which the next acknowledgement was due at ``since`` or later and before ``until``."""
+        """Return the length of the longest gap whose next write was due in the interval [``since``, ``until``)."""
         return max((b - a for a, b in self.gaps(database) if since <= a + DUE < until), default=0.0)
 
     def answers(self, database: Database) -> list[float]:
-        """When ``database`` acknowledged a write, or would have acknowledged one that was left out, in order."""
+        """Return the sorted acknowledgement times of ``database``, including those of skipped writes."""
         acknowledged = [w.acknowledged for w in self.writes if w.database is database]
         left_out = [rest[DATABASES.index(database)] for rest in self.rests]
         return sorted([*(at for at in acknowledged if at is not None), *(at for at in left_out if at <= self.stopped)])
 
     def gaps(self, database: Database) -> list[tuple[float, float]]:
-        """(from, to) of all times between two acknowledgements of ``database``, in order."""
+        """Return the (start, end) of each interval without an acknowledgement from ``database``, in order."""
         return [*pairwise([self.started, *self.answers(database), self.stopped])]
 
 
@@ -87,10 +90,10 @@ class Client(Protocol):
     """A running client workload."""
 
     def start(self, *, sparing: bool = False) -> None:
-        """Begin to write. ``sparing``: writes that could only succeed may be left out."""
+        """Start writing. With ``sparing``, the client may skip writes that are certain to succeed."""
 
     def stop(self) -> History:
         """Stop writing and return the whole history."""
 
     def history(self) -> History:
-        """The history up to now."""
+        """Return the history so far."""

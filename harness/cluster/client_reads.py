@@ -1,8 +1,8 @@
-"""What a client remembers of what it has read, so that it never goes back.
+"""Check that a client's reads are monotonic.
 
-OVN's own clients keep the highest index that a server's ``_Server`` database has told them, and turn away from a server
-that is behind it (``min_index`` of the IDL: "clustered database server has stale data"). What they then read must have
-every row that they have read before.
+OVN clients remember the highest index that a server's ``_Server`` database has reported, and disconnect from a server
+with a lower one (``min_index`` in the IDL: "clustered database server has stale data"). Each read must therefore
+include every row from earlier reads.
 """
 
 from __future__ import annotations
@@ -14,10 +14,10 @@ from harness.cluster.client_history import Regression
 
 
 class MonotonicReads:
-    """One client's looks into one database. ``regressions`` are the rows that it has read and then missed, each once.
+    """Tracks one client's reads of one database. ``regressions`` lists each row that disappeared, once.
 
-    Ask :meth:`fresh` before a look. The index that :meth:`look` is given must be no older than its rows, else a server
-    that has the index could lack some of them.
+    Call :meth:`fresh` before each read. The index passed to :meth:`look` must be at least as recent as the rows.
+    Otherwise, a server at that index could legitimately lack some of them.
     """
 
     def __init__(self, database: Database) -> None:
@@ -28,11 +28,11 @@ class MonotonicReads:
         self._at = 0.0
 
     def fresh(self, index: int) -> bool:
-        """Whether a server that is at ``index`` may be read from."""
+        """Check whether a server at ``index`` is recent enough to read from."""
         return index >= self.index
 
     def look(self, rows: Sequence[str], index: int, at: float) -> None:
-        """The client reads all ``rows`` of a server at ``index``, at a moment (cluster seconds)."""
+        """Record that the client read all ``rows`` from a server at ``index``, at the time ``at`` (cluster seconds)."""
         before, last = self._rows, self._at
         self.index, self._rows, self._at = max(index, self.index), rows, at
         if rows is before or rows[: len(before)] == before:

@@ -1,7 +1,7 @@
-"""Which copies of a database there are, on which nodes, and how far each one goes: in running servers and in files,
-also in those that were set aside. Whatever moves, clears or makes a file asks here first.
+"""Find the copies of each database and compare how up to date they are.
 
-What a file says without a server is read as ``ovsdb-tool show-log`` prints it (ovsdb-tool(1)).
+Copies exist in running servers and in files, including files that were set aside. Code that moves, deletes or creates a
+database file checks here first. Files are read by parsing the output of ``ovsdb-tool show-log`` (ovsdb-tool(1)).
 """
 
 from __future__ import annotations
@@ -18,22 +18,28 @@ from harness.cluster.view import CENTRAL, DATABASES, ClusterView, Database, Data
 from harness.util.quoting import word
 
 Look = Callable[[str], NodeFiles | None]
-"""Returns the files on a node; None where nobody can look. ``NODE/FILE`` has that file read in any case."""
+"""Returns a node's files, or None if they cannot be inspected. The argument ``NODE/FILE`` forces a read of that file.
+"""
 
 LAST_COPY = ".last-copy-"
-"""Part of the second name that a file gets before a new cluster is made from it. The first eight digits of the old
-cluster's id follow, and the time: ``ovnnb_db.db.last-copy-26b37dad-1766390000``."""
+"""The marker in the name under which a file is preserved before a new cluster is bootstrapped from it.
+
+It is followed by the first eight digits of the old cluster ID and a timestamp, as in
+``ovnnb_db.db.last-copy-26b37dad-1766390000``.
+"""
 ID_DIGITS = 8
 
 FIRST_ENTRIES = 3
-"""The last entry of a new cluster that nobody has written to: one for its content, and one for each of two leaders,
-when it is made and when its first member starts."""
+"""The last log index of a new cluster that has had no client writes.
+
+One entry holds the initial content. The two leaders, at creation and at the first member's start, add one each.
+"""
 
 _FIELD = re.compile(
     r"^ (server_id|prev_term|prev_index|prev_servers|term|index|servers|commit_index): (.*)$", re.MULTILINE
 )
 _KEPT = re.compile(r"(\.(last-copy|aside|backup|failed-\w+)-.*)?")
-"""What follows a database's name where recoveries, plans and Kube-OVN's start script keep a file."""
+"""The suffixes with which recoveries, plans and Kube-OVN's start script preserve a database file."""
 _CLUSTER = re.compile(rf"([0-9a-f]{{{ID_DIGITS}}})-")
 _SERVER = re.compile(r'([0-9a-f]{4})\("([^"]+)"\)')
 _DATE = re.compile(r"^ (\d{4}-\d\d-\d\d \d\d:\d\d:\d\d)", re.MULTILINE)
@@ -54,11 +60,13 @@ def places(view: ClusterView) -> tuple[Node, ...]:
 
 
 def look_around(view: ClusterView, look: Look, *further: str) -> dict[str, NodeFiles]:
-    """The files on the nodes of :func:`places`, on the nodes ``further``, and on each node that a copy lists as a
-    member: an interrupted recovery may have removed that node's label and its address in NODE_IPS."""
+    """Inspect the files on :func:`places`, on the nodes ``further``, and on every node that a copy lists as a member.
+
+    The last group is needed because an interrupted recovery may have removed a node's label and its NODE_IPS entry.
+    """
     waiting = [*(node.name for node in places(view)), *(name for name in further if view.node(name) is not None)]
     found: dict[str, NodeFiles | None] = {}
-    for name in waiting:  # it grows meanwhile
+    for name in waiting:  # The loop appends to this list.
         if name not in found:
             files = found[name] = look(name)
             hosts = dict.fromkeys(host for copy in (files.copies if files else ()) for _, host in copy.members)
@@ -67,19 +75,19 @@ def look_around(view: ClusterView, look: Look, *further: str) -> dict[str, NodeF
 
 
 def all_copies(view: ClusterView, files: Mapping[str, NodeFiles]) -> tuple[DatabaseCopy, ...]:
-    """Every copy on each node, as the servers and the ``files`` that were looked at tell; then the backups."""
+    """Return the copies known from server statuses and from ``files``, followed by the backups."""
     return *(copy for node in view.nodes for copy in _on(view, node, files.get(node.name))), *view.backups
 
 
 def with_backups(view: ClusterView, runs: Sequence[RunRecord]) -> ClusterView:
-    """``view`` with the backups that ``runs`` have made."""
+    """Return a copy of ``view`` that lists the backups created by ``runs``."""
     made = [(run, path, db) for run in reversed(runs) for path in run.backups for db in DATABASES if db.file in path]
     found = (DatabaseCopy(db, f"{run.host}:{path}", "", "", 0, 0, 0, (), run.began) for run, path, db in made)
     return replace(view, backups=tuple(found))
 
 
 def _on(view: ClusterView, node: Node, files: NodeFiles | None) -> list[DatabaseCopy]:
-    """The copies on ``node``. For a file that nobody has read, its server's status is used, or else the file's name."""
+    """Return the copies on ``node``. For an unread file, use its server's status, or else the file name."""
     names, found = (files.names, list(files.copies)) if files is not None else (None, [])
     unread = {problem.name for problem in (files.problems if files else ()) if problem.state is FileState.UNREAD}
     for database in DATABASES:
@@ -163,7 +171,7 @@ def ahead(view: ClusterView, database: Database, copies: Iterable[DatabaseCopy])
 
 
 def furthest_first(copies: list[DatabaseCopy]) -> tuple[DatabaseCopy, ...]:
-    """Copies of clusters with several members before clusters founded on an empty disk; then the best copy first."""
+    """Sort copies from best to worst. Multi-member clusters rank above clusters bootstrapped on an empty disk."""
 
     def rank(copy: DatabaseCopy) -> tuple[bool, int, int]:
         covered = sum(copy.covers(other) for other in copies if other.cluster_id == copy.cluster_id)
@@ -173,8 +181,11 @@ def furthest_first(copies: list[DatabaseCopy]) -> tuple[DatabaseCopy, ...]:
 
 
 def was_replaced(copy: DatabaseCopy, copies: Iterable[DatabaseCopy]) -> bool:
-    """Whether a recovery has made a new cluster from a copy that goes as far, or of which only the name is known. If
-    the new file is gone, or the old one is back in its place, the copy may still be the last."""
+    """Check whether a recovery has bootstrapped a new cluster from a file that supersedes ``copy``.
+
+    That file must be at least as up to date, or known only by name. The result is False if the new cluster's file is
+    missing or the old file was restored, because ``copy`` may then still be the last copy.
+    """
     copies = [one for one in copies if one.database is copy.database]
     own = copy.cluster_id[:ID_DIGITS]
     made = {one.node for one in copies if not one.is_kept and one.cluster_id[:ID_DIGITS] != own}
@@ -183,7 +194,7 @@ def was_replaced(copy: DatabaseCopy, copies: Iterable[DatabaseCopy]) -> bool:
 
 
 def kept_back(view: ClusterView, look: Look, node: str, databases: Iterable[Database] = DATABASES) -> str:
-    """Why the files of ``databases`` on ``node`` may not be moved now; "" if the leader has all their rows."""
+    """Explain why the files of ``databases`` on ``node`` must not be moved, or return "" if none is :func:`ahead`."""
     copies = all_copies(view, look_around(view, look, node))
     held = [copy for database in databases for copy in ahead(view, database, copies) if copy.node == node]
     names = " and ".join(str(copy.database) for copy in held)
@@ -191,7 +202,7 @@ def kept_back(view: ClusterView, look: Look, node: str, databases: Iterable[Data
 
 
 def keeping(view: ClusterView, leader: str, node: str) -> str:
-    """The options of ``recover`` that keep the leader's copy and give up that of ``node``."""
+    """Return the ``recover`` options that keep the leader's copy and discard the copy on ``node``."""
     found = view.node(node)
     listed = found is None or found in view.labelled() or found.address in view.node_ips
     return f"--copy {word(leader)}" + ("" if listed else f" --gone {word(node)}")
@@ -203,7 +214,7 @@ def recover_from(node: str) -> str:
 
 
 def how_far(copies: Iterable[DatabaseCopy]) -> str:
-    """How far copies go, for people."""
+    """Format the node, cluster ID, member count and last entry of each copy."""
     return "; ".join(
         f"{one.node}: {one.cluster_id[:4]}, {len(one.members)} members, entry {one.index}"
         + (f" of {one.written}" if one.written else "")
@@ -212,7 +223,7 @@ def how_far(copies: Iterable[DatabaseCopy]) -> str:
 
 
 def read_log(database: Database, name: str, cluster_id: str, text: str) -> DatabaseCopy | None:
-    """The copy in the file ``name`` of the cluster ``cluster_id``; None for the file of a server that never joined."""
+    """Parse the ``show-log`` output of the file ``name``. Return None if its server never joined a cluster."""
     term = index = commit = entry_term = 0
     members: tuple[tuple[str, str], ...] = ()
     own = ""

@@ -1,4 +1,4 @@
-"""Kinds of faults, what they have in common, and plans of faults."""
+"""Fault kinds, their properties, and timed fault plans."""
 
 from __future__ import annotations
 
@@ -10,25 +10,25 @@ from harness.cluster import DATABASES, Database
 
 
 class FaultKind(Enum):
-    """What can be done to a cluster. Each executor declares which it can do.
+    """The faults that can be injected. Each executor declares the kinds that it supports.
 
-    **Servers.** CRASH kills the servers of a node's ovn-central pod, STOP asks them to end (SIGTERM): the kubelet
-    restarts them. PAUSE stops the server processes (SIGSTOP), RESUME lets them go on. SLOW_START makes every start of
-    the node's ovn-central container take :data:`STARTS_LATE` longer. SAYS_READY makes the readiness probe of a
-    container that runs succeed, SAYS_UNREADY makes it fail, whatever is true.
+    **Servers.** CRASH kills the servers in a node's ovn-central pod, and STOP sends them SIGTERM. The kubelet restarts
+    them in both cases. PAUSE suspends the processes (SIGSTOP), and RESUME continues them. SLOW_START delays every start
+    of the node's ovn-central container by :data:`STARTS_LATE`. SAYS_READY forces the readiness probe of a running
+    container to succeed, and SAYS_UNREADY forces it to fail.
 
-    **Machines and disks.** NODE_DOWN takes the node's power, NODE_UP gives it back. WIPE removes the database
-    directory's content under the running server; NB_DAMAGED and SB_DAMAGED overwrite the file of one database, which no
-    server can read then. KEEP_COPY copies the directory aside; STALE_DISK kills the servers and
-    puts that copy back. FORGET makes a disk that acknowledges syncs without storing anything: a later NODE_DOWN takes
-    all that was written since. DISK_FULL lets nothing more be written, SLOW_DISK makes every sync :data:`SYNCS_LATE`
-    longer. MEND ends all that is slow, full, forgetful or untrue of the nodes.
+    **Machines and disks.** NODE_DOWN powers a node off, and NODE_UP powers it on. WIPE empties the database directory
+    while the server is running. NB_DAMAGED and SB_DAMAGED corrupt one database's file so that no server can read it.
+    KEEP_COPY saves a copy of the directory, and STALE_DISK kills the servers and restores that copy. FORGET makes the
+    disk acknowledge syncs without persisting data, so a later NODE_DOWN loses all writes since then. DISK_FULL makes
+    writes fail, and SLOW_DISK delays every sync by :data:`SYNCS_LATE`. MEND clears the slow-start, readiness, FORGET,
+    full-disk and slow-disk faults of the nodes.
 
-    **Network.** PARTITION cuts ``nodes`` off from all others (both databases); ONE_WAY drops only what ``nodes`` send;
-    NB_CUT and SB_CUT drop only the raft connections of one database. BRIDGE takes two nodes, which don't reach each
-    other any more while all others reach both. DELAY, LOSS and REORDER make raft connections of ``nodes`` late, lossy,
-    or late by different times, so that connections overtake each other (never what one connection carries: TCP keeps
-    its order). HEAL ends all of these, everywhere.
+    **Network.** PARTITION isolates ``nodes`` from all other nodes, in both databases. ONE_WAY drops only the packets
+    that ``nodes`` send. NB_CUT and SB_CUT drop only one database's Raft connections. BRIDGE separates two nodes from
+    each other, while all other nodes can reach both. DELAY adds latency to the Raft connections of ``nodes``, and LOSS
+    drops some of their packets. REORDER gives each connection a different latency, which reorders messages between
+    connections. TCP preserves the order within a connection. HEAL clears all network faults on all nodes.
     """
 
     CRASH = "crash"
@@ -62,18 +62,18 @@ class FaultKind(Enum):
 
 @dataclass(frozen=True, slots=True)
 class Properties:
-    """What is true of a kind of fault on every executor: a row of :data:`PROPERTIES`."""
+    """The backend-independent properties of a fault kind. See :data:`PROPERTIES`."""
 
     ended_by: FaultKind | None = None
-    """The kind that ends it: HEAL for all nodes at once, any other for its own nodes. None: it is over at once."""
+    """The kind that clears this fault, or None if it is instantaneous. HEAL affects all nodes, others only theirs."""
     network: bool = False
     """Whether it needs a network between the nodes in which packets can be dropped."""
     cuts: tuple[Database, ...] = ()
-    """Packets of these databases' raft connections are lost."""
+    """The databases whose Raft connections lose packets."""
     latent: bool = False
-    """Whether it changes nothing at once, only what happens later: ``LabExecutor.felt`` counts its effects."""
+    """Whether the fault only affects later events. ``LabExecutor.felt`` counts these effects."""
     forgets: bool = False
-    """Whether a server may forget what it has acknowledged."""
+    """Whether a server may lose data that it has acknowledged."""
 
 
 PROPERTIES: Mapping[FaultKind, Properties] = {
@@ -105,11 +105,11 @@ PROPERTIES: Mapping[FaultKind, Properties] = {
     FaultKind.REORDER: Properties(ended_by=FaultKind.HEAL, network=True, latent=True),
     FaultKind.HEAL: Properties(network=True),
 }
-"""The one table of all kinds. Sets of kinds are made from it by :func:`kinds`."""
+"""The properties of every fault kind. :func:`kinds` derives sets of kinds from this table."""
 
 
 def kinds(having: Callable[[Properties], object]) -> frozenset[FaultKind]:
-    """The kinds whose properties ``having`` accepts."""
+    """Return the kinds whose properties satisfy the predicate ``having``."""
     return frozenset(kind for kind, properties in PROPERTIES.items() if having(properties))
 
 
@@ -118,13 +118,13 @@ NETWORK = kinds(lambda one: one.network)
 LATENT = kinds(lambda one: one.latent)
 LASTING = kinds(lambda one: one.ended_by)
 ENDS = tuple(dict.fromkeys(one.ended_by for one in PROPERTIES.values() if one.ended_by is not None))
-"""Kinds that end others, in the order in which to end everything: power comes first, as a start needs it."""
+"""The kinds that clear other faults, in the order to apply them. NODE_UP precedes MEND, because a start needs power."""
 
 STARTS_LATE = 120.0
-"""Cluster seconds by which a start is delayed, as by an image that must be pulled."""
+"""The delay of a slow container start, in cluster seconds. It simulates an image pull."""
 
 SYNCS_LATE = 1.0
-"""Cluster seconds that a sync of a slow disk takes longer."""
+"""The additional latency of each sync on a slow disk, in cluster seconds."""
 
 LINKS_LATE = 1.0
 """Cluster seconds by which each packet is delayed."""
@@ -135,7 +135,7 @@ OVERTAKES = (0.0, 0.7, 1.4)
 
 @dataclass(frozen=True, slots=True)
 class Fault:
-    """One fault on ``nodes`` (names; empty for HEAL)."""
+    """A fault on the named ``nodes``. ``nodes`` is empty for HEAL."""
 
     kind: FaultKind
     nodes: tuple[str, ...] = ()
@@ -154,6 +154,6 @@ class TimedFault:
 
 @dataclass(frozen=True, slots=True)
 class FaultPlan:
-    """Faults in order of time."""
+    """A list of faults in chronological order."""
 
     faults: tuple[TimedFault, ...] = ()

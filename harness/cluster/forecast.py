@@ -1,4 +1,4 @@
-"""Calculates how a plan changes the majority, step by step, before it is run."""
+"""Predict how each step of a plan affects quorum."""
 
 from __future__ import annotations
 
@@ -10,16 +10,16 @@ from harness.cluster.health import majority, margin
 
 @dataclass(frozen=True, slots=True)
 class Standing:
-    """Configured servers of one database (hosts, one for each server) and the hosts whose servers live."""
+    """The membership of one database: the host of each configured server, and the hosts with a live server."""
 
     members: tuple[str, ...]
     live: frozenset[str]
 
     @property
     def margin(self) -> int:
-        """Live members minus majority: how many may still fail; negative without quorum.
+        """The number of further failures that the database can tolerate. It is negative without quorum.
 
-        Where no configuration is known (nobody answered) there is none to lose: -1.
+        It is -1 if the configuration is unknown because no server responded.
         """
         if not self.members:
             return -1
@@ -32,14 +32,14 @@ class Standing:
 
 @dataclass(frozen=True, slots=True)
 class Forecast:
-    """Both databases at one point of a plan."""
+    """The predicted membership of both databases at one point in a plan."""
 
     nb: Standing
     sb: Standing
 
     @classmethod
     def of(cls, view: ClusterView) -> Forecast:
-        """Where the plan starts: what the servers say now."""
+        """Return the initial state, based on the server statuses in ``view``."""
         nb, sb = (Standing(health.member_hosts(view, db), health.live_hosts(view, db)) for db in DATABASES)
         return cls(nb, sb)
 
@@ -47,12 +47,12 @@ class Forecast:
         return self.nb if database is Database.NB else self.sb
 
     def removed(self, database: Database, host: str) -> Forecast:
-        """After the servers at ``host`` left the configuration."""
+        """Return the state after all servers at ``host`` are removed from the configuration."""
         old = self.of_database(database)
         return self.with_standing(database, replace(old, members=tuple(h for h in old.members if h != host)))
 
     def without_one(self, database: Database, host: str) -> Forecast:
-        """After an old server at ``host`` left: one that runs there stays, else nobody does."""
+        """Return the state after a stale member at ``host`` is removed. A live server beside it remains a member."""
         old = self.of_database(database)
         if old.members.count(host) < 2 or host not in old.live:
             return self.removed(database, host)
@@ -61,7 +61,7 @@ class Forecast:
         return self.with_standing(database, replace(old, members=tuple(members)))
 
     def added(self, host: str) -> Forecast:
-        """After a live server at ``host`` joined both databases."""
+        """Return the state after a live server at ``host`` joins both databases."""
         nb, sb = (
             Standing(old.members if host in old.members else (*old.members, host), old.live | {host})
             for old in (self.nb, self.sb)
@@ -69,12 +69,12 @@ class Forecast:
         return Forecast(nb, sb)
 
     def down(self, host: str) -> Forecast:
-        """While (or since) the servers at ``host`` do not run."""
+        """Return the state in which the servers at ``host`` are down."""
         nb, sb = (replace(old, live=old.live - {host}) for old in (self.nb, self.sb))
         return Forecast(nb, sb)
 
     def worst_restart(self, hosts: tuple[str, ...] | None = None) -> Forecast:
-        """While the one of ``hosts`` (default: any member) restarts whose absence costs most."""
+        """Return the worst state that restarting one of ``hosts`` can cause. The default is all members."""
         candidates = hosts if hosts is not None else tuple(sorted({*self.nb.members, *self.sb.members}))
         return min((self.down(host) for host in candidates), key=lambda f: (f.worst, f.total), default=self)
 
@@ -92,7 +92,7 @@ class Forecast:
 
 @dataclass(frozen=True, slots=True)
 class Impact:
-    """What one step does: the worst instant within it, and what it leaves behind."""
+    """The effect of one step: the worst state during the step, and the state after it."""
 
     during: Forecast
     after: Forecast

@@ -1,5 +1,8 @@
-"""The tools that write Kube-OVN's objects from values or files: Helm, Argo CD and Flux. They put back what is changed
-by hand: Helm with the next upgrade, the others within minutes, also in the middle of a run."""
+"""Detect whether Helm, Argo CD or Flux manages Kube-OVN's objects.
+
+These tools revert manual changes. Helm does so at the next upgrade. Argo CD and Flux do so within minutes, even during
+a run.
+"""
 
 from __future__ import annotations
 
@@ -11,12 +14,14 @@ from harness.cluster.view import Workload
 ARGO, FLUX, HELM = "Argo CD", "Flux", "Helm"
 
 _MARKS = {"argocd.argoproj.io/": ARGO, "helm.toolkit.fluxcd.io/": FLUX, "kustomize.toolkit.fluxcd.io/": FLUX}
-"""Beginnings of the labels and annotations on their objects (Argo CD, "Resource Tracking"; Flux, "Kustomization" and
-"Helm Releases")."""
+"""The label and annotation prefixes that identify each tool.
+
+See "Resource Tracking" in the Argo CD documentation, and "Kustomization" and "Helm Releases" in that of Flux.
+"""
 _WRITERS = {"argocd": ARGO, "kustomize-controller": FLUX, "helm-controller": FLUX}
-"""Beginnings of their names in ``managedFields``."""
+"""The prefixes of each tool's manager name in ``managedFields``."""
 _INSTANCE = "app.kubernetes.io/instance"
-"""Argo CD's mark before its release 3. Kube-OVN's charts do not set that label."""
+"""The tracking label of Argo CD before version 3. Kube-OVN's charts do not set it."""
 
 _STOPPED = {
     ARGO: "switch off its automatic sync (argocd app set APP --sync-policy none), also in what writes that Application",
@@ -25,7 +30,7 @@ _STOPPED = {
 
 
 def manager(metadata: Mapping[str, Any]) -> str:
-    """The tool that writes an object, by its metadata; "" if nothing tells."""
+    """Return the tool that manages an object, or "" if the metadata does not identify one."""
     labels: Mapping[str, str] = metadata.get("labels") or {}
     marks = (*labels, *(metadata.get("annotations") or {}))
     writers = [str(one.get("manager", "")) for one in metadata.get("managedFields") or []]
@@ -38,23 +43,22 @@ def manager(metadata: Mapping[str, Any]) -> str:
 
 
 def changed(workload: Workload | None) -> str:
-    """What has changed ``workload`` during a run, for the end of a sentence, and how to stop it."""
+    """Return a clause that explains a change to ``workload`` during a run. For Argo CD and Flux, include the fix."""
     by = workload.managed_by if workload is not None else ""
     return f"{by} puts it back: {_STOPPED[by]}, then go on" if by in _STOPPED else "somebody has changed it"
 
 
 def way_out(metadata: Mapping[str, Any]) -> str:
-    """What to do about an object that was changed during a run."""
+    """Return the suggested fix for an object that was modified during a run."""
     return f"{_STOPPED.get(manager(metadata), 'find out who changes it')}, then run the same command again"
 
 
 def advice(workload: Workload, addresses: str) -> str:
-    """What to do so that the tool that writes ovn-central's object does not undo a change that ends with ``addresses``;
-    "" if there is none.
+    """Explain how to keep the managing tool from reverting a change to ``addresses``. Return "" for no known tool.
 
-    Each render of the chart writes NODE_IPS, OVN_DB_IPS and the replicas anew (``kubeovn.ovnCentralNodeIPs``,
-    ``nodeCount``). ``helm template``, as Argo CD has it, sees no nodes: without a list it makes one replica without
-    addresses.
+    Every rendering of the chart regenerates NODE_IPS, OVN_DB_IPS and the replica count (``kubeovn.ovnCentralNodeIPs``,
+    ``nodeCount``). Argo CD uses ``helm template``, which cannot look up nodes. Without an explicit list, it renders one
+    replica and no addresses.
     """
     by = workload.managed_by
     values = f"set MASTER_NODES in the values of Kube-OVN's chart (masterNodes in chart v2) to {addresses}"

@@ -1,7 +1,7 @@
-"""Is a raft cluster in order, as its own servers tell it? Pure functions of a view; each answer is a reason in words.
+"""Evaluate the health of a Raft cluster from its servers' statuses. These are pure functions of a view.
 
-The rules follow from how OVSDB changes its members: ask every server, trust none alone, and change
-nothing unless one leader has committed an entry of its own term and no other change is pending.
+The rules follow from how OVSDB changes membership. Query every server instead of trusting a single one. Allow a change
+only if a single leader has committed an entry in its own term and no other change is pending.
 """
 
 from __future__ import annotations
@@ -16,27 +16,28 @@ from harness.cluster.problem_tags import ForeignServer, NoLeader, ProblemKind, S
 from harness.util.tagged_text import tag
 
 LAG = 16
-"""Entries that a voter may be behind its leader and still count as caught up: as many as a busy client has on their
-way."""
+"""The number of entries that a caught-up voter may lag behind the leader. A busy client has this many in flight."""
 CHANGE_PENDING = "membership change pending"
 """The phrase that identifies this problem where an error message quotes it, because a quotation has no tags."""
 
 
 def majority(members: int) -> int:
-    """The fewest servers that are more than half of ``members`` (Raft, section 5.1). Raises ValueError for none."""
+    """Return the quorum size for ``members`` servers (Raft, section 5.1). Raise ValueError if there are none."""
     if members < 1:
         raise ValueError(f"a configuration of {members} servers has no majority")
     return members // 2 + 1
 
 
 def margin(live: int, members: int) -> int:
-    """Live members minus majority: how many more may fail; negative when quorum is lost already."""
+    """Return the number of further failures that can be tolerated. It is negative if quorum is already lost."""
     return live - majority(members)
 
 
 def teller(view: ClusterView, database: Database) -> tuple[str, MemberStatus] | None:
-    """The server whose configuration counts: the leader; without one, the server with the longest log of the highest
-    term. None if nobody answers."""
+    """Return the node and status of the server whose configuration is authoritative, or None if none responds.
+
+    This is the leader. Without a leader, it is the server with the longest log among those with the highest term.
+    """
     leader = view.leader(database)
     if leader is not None:
         return leader
@@ -45,46 +46,48 @@ def teller(view: ClusterView, database: Database) -> tuple[str, MemberStatus] | 
 
 
 def is_foreign(view: ClusterView, database: Database, status: MemberStatus) -> bool:
-    """Whether a server belongs to another cluster than the one that counts."""
+    """Check whether the server's cluster ID differs from the authoritative one."""
     return status.cluster_id is not None and status.cluster_id != view.cluster_id(database)
 
 
 def is_left_alone(status: MemberStatus) -> bool:
-    """Whether a server takes itself for a member, and the others have not answered it for long. If they do not list it,
-    it was kicked while it did not run, or it has an old disk."""
+    """Check whether a server considers itself a member but is disconnected and has no leader.
+
+    If the other servers do not list it, it was kicked while it was down, or it has a stale disk.
+    """
     return "disconnected" in status.status and not status.has_leader
 
 
 def is_joining(status: MemberStatus) -> bool:
-    """Whether a server waits to be taken in. It has no rows yet."""
+    """Check whether a server is waiting to join the cluster. Such a server has no rows yet."""
     return status.status.startswith("joining")
 
 
 def members(view: ClusterView, database: Database) -> tuple[ServerEntry, ...]:
-    """The configuration as :func:`teller` has it. Empty if nobody answers."""
+    """Return the configuration that :func:`teller` reports. It is empty if no server responds."""
     found = teller(view, database)
     return found[1].servers if found is not None else ()
 
 
 def member_hosts(view: ClusterView, database: Database) -> tuple[str, ...]:
-    """Hosts of :func:`members`, sorted; a host appears once for each server configured there."""
+    """Return the sorted hosts of :func:`members`. A host appears once for each server configured on it."""
     return tuple(sorted(host_of(entry.address) for entry in members(view, database)))
 
 
 def ghosts_at(view: ClusterView, database: Database, host: str) -> tuple[list[ServerEntry], list[ServerEntry]]:
-    """(the servers that are configured at ``host``, the ones among them whose id no server answers with)."""
+    """Return the servers configured at ``host``, and the subset whose ID no responding server has."""
     alive = {status.server_id[:4] for _, status in view.statuses(database)}
     here = [entry for entry in members(view, database) if host_of(entry.address) == host]
     return here, [entry for entry in here if entry.sid4 not in alive]
 
 
 def all_member_hosts(view: ClusterView) -> frozenset[str]:
-    """Hosts that have a member of nb or of sb."""
+    """Return the hosts that have a member of nb or sb."""
     return frozenset(host for database in DATABASES for host in member_hosts(view, database))
 
 
 def live_hosts(view: ClusterView, database: Database) -> frozenset[str]:
-    """Hosts of configured servers that answer, take part in raft and know a leader."""
+    """Return the hosts of configured servers that respond, are cluster members and know a leader."""
     configured = members(view, database)
     live: set[str] = set()
     for _, status in view.statuses(database):
@@ -94,30 +97,34 @@ def live_hosts(view: ClusterView, database: Database) -> frozenset[str]:
 
 
 def running_hosts(view: ClusterView, database: Database) -> frozenset[str]:
-    """Hosts whose server answers as a member, also while it knows no leader: an election is no outage."""
+    """Return the hosts whose server responds as a member. It needs no leader, because an election is not an outage."""
     own = (status for _, status in view.statuses(database) if not is_foreign(view, database, status))
     answering = (status for status in own if status.is_member or "disconnected" in status.status)
     return frozenset(host_of(status.address) for status in answering)
 
 
 def is_down(view: ClusterView, host: str) -> bool:
-    """Whether no server runs at ``host``, or Kubernetes says that its node is not ready."""
+    """Check whether no member is running at ``host``, or its node is NotReady."""
     node = view.node_at(host)
     return not any(host in running_hosts(view, db) for db in DATABASES) or (node is not None and not node.ready)
 
 
 def rivals(view: ClusterView, database: Database) -> list[tuple[str, MemberStatus]]:
-    """Servers that were elected in the leader's own term, too. Neither steps down, the followers name the one that they
-    heard last (ovsdb/raft.c, ``raft_update_leader``), and the logs differ in entries that raft takes for equal."""
+    """Return the other servers that were elected leader in the leader's term.
+
+    Neither leader steps down, and followers report the one that they last heard from (``raft_update_leader`` in
+    ovsdb/raft.c). The logs then differ in entries that Raft treats as identical.
+    """
     pair = view.leader(database)
     if pair is None or not pair[1].own_term_committed or view.leader_is_derived(database):
         return []
-    others = (one for one in view.leaders(database) if one[0] != pair[0])  # compiled, equal tuples are not one object
+    # Compare node names, because equal tuples are not identical objects in compiled code.
+    others = (one for one in view.leaders(database) if one[0] != pair[0])
     return [one for one in others if (one[1].cluster_id, one[1].term) == (pair[1].cluster_id, pair[1].term)]
 
 
 def leader_problems(view: ClusterView, database: Database, ignore: Iterable[str] = ()) -> list[str]:
-    """Why no change may be asked of the leader now; empty if it may. Rivals on the hosts ``ignore`` don't count."""
+    """Return the reasons why the leader cannot take a membership change now. Skip rivals on the hosts ``ignore``."""
     leaders = [pair for pair in view.leaders(database) if not is_foreign(view, database, pair[1])]
     if len(leaders) > 1:
         going = [pair for pair in rivals(view, database) if host_of(pair[1].address) in ignore]
@@ -140,12 +147,12 @@ def leader_problems(view: ClusterView, database: Database, ignore: Iterable[str]
 
 
 def doubled_hosts(view: ClusterView, database: Database) -> dict[str, int]:
-    """The hosts at which several servers are configured, and how many: all but one of them are ghosts."""
+    """Return the server count of each host with several configured servers. At most one of them can be live."""
     return {host: count for host, count in Counter(member_hosts(view, database)).items() if count > 1}
 
 
 def duplicate_problems(view: ClusterView, database: Database, ignore: Iterable[str] = ()) -> list[str]:
-    """:func:`doubled_hosts` in words."""
+    """Return a problem message for each of the :func:`doubled_hosts` that is not in ``ignore``."""
     return [
         tag(f"{database} has {count} servers configured at {host}: all but one are ghosts", StaleMembers(host))
         for host, count in doubled_hosts(view, database).items()
@@ -154,7 +161,7 @@ def duplicate_problems(view: ClusterView, database: Database, ignore: Iterable[s
 
 
 def foreign_problems(view: ClusterView, database: Database, ignore: Iterable[str] = ()) -> list[str]:
-    """Servers of another cluster that are no members of this one. For members :func:`server_problems` says so."""
+    """Report non-member servers that belong to another cluster. :func:`server_problems` reports this for members."""
     here = {entry.sid4 for entry in members(view, database)}
     return [
         tag(
@@ -169,10 +176,13 @@ def foreign_problems(view: ClusterView, database: Database, ignore: Iterable[str
 
 
 def server_problems(view: ClusterView, database: Database, entry: ServerEntry, leader: MemberStatus) -> list[str]:
-    """What is wrong with one configured server: silent, removed, without a leader, behind, or with another
-    configuration."""
+    """Return the first problem of a configured server, or an empty list.
+
+    The server may be unresponsive, removed, terminating, in another cluster, not following the leader, or behind in its
+    configuration or log.
+    """
     host = host_of(entry.address)
-    # Compare addresses too: of 65536 pairs of servers one has the same four digits.
+    # Also compare the address, because one in 65536 pairs of servers has the same four-digit ID.
     told = (s for _, s in view.statuses(database) if s.server_id.startswith(entry.sid4))
     status = next((s for s in told if host_of(s.address) == host), None)
     if status is None:
@@ -193,8 +203,10 @@ def server_problems(view: ClusterView, database: Database, entry: ServerEntry, l
 
 
 def unconnected(view: ClusterView, database: Database) -> list[tuple[MemberStatus, MemberStatus]]:
-    """Pairs of followers that have no connection to each other, so that neither can be elected with the other's vote.
-    Each server opens one to each other (ovsdb/raft.c); one of both is enough."""
+    """Return the pairs of followers that are not connected, and therefore cannot vote for each other.
+
+    Each server opens a connection to every other server (ovsdb/raft.c). One of the two connections is sufficient.
+    """
     own = [s for _, s in view.statuses(database) if s.is_member and s.has_leader and not s.is_leader]
     found = []
     for one, other in combinations(own, 2):
@@ -206,7 +218,7 @@ def unconnected(view: ClusterView, database: Database) -> list[tuple[MemberStatu
 
 
 def connection_problems(view: ClusterView, database: Database, ignore: Iterable[str] = ()) -> list[str]:
-    """What :func:`unconnected` finds between hosts that are not in ``ignore``, in words."""
+    """Return a problem message for each :func:`unconnected` pair that has no host in ``ignore``."""
     pairs = [(host_of(one.address), host_of(other.address)) for one, other in unconnected(view, database)]
     return [
         f"{database} servers at {one} and {other} do not reach each other"
@@ -216,16 +228,18 @@ def connection_problems(view: ClusterView, database: Database, ignore: Iterable[
 
 
 def goes(view: ClusterView, host: str) -> bool:
-    """Whether the ovn-central pod at ``host`` is being deleted and has no successor yet: its servers still answer for a
-    few seconds."""
+    """Check whether the ovn-central pod at ``host`` is terminating and has no replacement yet.
+
+    Its servers keep responding for a few seconds.
+    """
     pods = [pod for pod in view.pods_of("ovn-central") if pod.address == host]
     return any(pod.terminating for pod in pods) and not any(pod.active for pod in pods)
 
 
 def lag_problems(database: Database, entry: ServerEntry, leader: MemberStatus) -> list[str]:
-    """Whether the leader's copy and this server's are further apart than :data:`LAG` entries."""
+    """Report a problem if the server is more than :data:`LAG` entries behind the leader."""
     if entry.is_self or entry.match_index is None:
-        return []  # a leader that was not asked tells nothing of the others
+        return []  # The match index is unknown if the leader was not queried.
     behind = leader.log_end - 1 - entry.match_index
     if behind > LAG:
         return [f"{database} server {entry.sid4} at {host_of(entry.address)} is {behind} entries behind"]
@@ -235,8 +249,11 @@ def lag_problems(database: Database, entry: ServerEntry, leader: MemberStatus) -
 def problems(
     view: ClusterView, database: Database, *, ignore: Iterable[str] = (), ghosts: Iterable[str] = ()
 ) -> list[str]:
-    """Everything that is not in order in one database; servers on the hosts ``ignore`` may be in any state, and the
-    hosts ``ghosts`` may have the id of an old server beside the one that runs."""
+    """Return the health problems of one database.
+
+    Servers on the hosts ``ignore`` may be in any state. The hosts ``ghosts`` may have a stale member in addition to
+    their running server.
+    """
     skipped = frozenset(ignore)
     found = leader_problems(view, database, skipped)
     pair = view.leader(database)
@@ -251,13 +268,13 @@ def problems(
 
 
 def all_problems(view: ClusterView, *, ignore: Iterable[str] = (), ghosts: Iterable[str] = ()) -> list[str]:
-    """:func:`problems` of both databases."""
+    """Return the :func:`problems` of both databases."""
     skipped = frozenset(ignore)
     return [problem for database in DATABASES for problem in problems(view, database, ignore=skipped, ghosts=ghosts)]
 
 
 def is_voter(view: ClusterView, database: Database, host: str) -> bool:
-    """Whether the server at ``host`` is a caught-up member that the leader and the server itself agree on."""
+    """Check whether both the leader and the server at ``host`` report that this server is a caught-up member."""
     pair = view.leader(database)
     if pair is None:
         return False
@@ -266,8 +283,10 @@ def is_voter(view: ClusterView, database: Database, host: str) -> bool:
 
 
 def removed_everywhere(view: ClusterView, database: Database, host: str, *, ignore: Iterable[str] = ()) -> str | None:
-    """Why the removal of the server at ``host`` is not committed as seen by every survivor; None if it is.
-    Survivors on the hosts ``ignore`` need not answer."""
+    """Return None if all remaining members see the removal of ``host`` as committed, or else the reason why not.
+
+    Members on the hosts ``ignore`` do not have to respond.
+    """
     pair = view.leader(database)
     if pair is None:
         return f"{database} has no leader"
@@ -288,12 +307,13 @@ def removed_everywhere(view: ClusterView, database: Database, host: str, *, igno
 
 
 def removal_keeps_quorum(view: ClusterView, database: Database, host: str) -> tuple[bool, int, int, int]:
-    """(safe, members, live, majority) of the configuration without ``host``: etcd's strict check, which OVSDB lacks.
+    """Return (safe, member count, live count, quorum size) for the configuration without ``host``.
 
-    A live member counts only if it knows a leader now (ovsdb/raft.c).
+    This is etcd's strict reconfiguration check, which OVSDB lacks. A member counts as live only if it currently knows a
+    leader (ovsdb/raft.c).
     """
     left = [e for e in members(view, database) if host_of(e.address) != host]
-    # One process for each host: a ghost beside a live server is dead.
+    # Count hosts, because each runs one process. A stale member on the host of a live server is not live.
     alive = len({host_of(e.address) for e in left} & live_hosts(view, database))
     needed = majority(len(left)) if left else 1
     return alive >= needed and bool(left), len(left), alive, needed

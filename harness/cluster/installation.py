@@ -1,7 +1,7 @@
-"""What the Deployment of ovn-central says of an installation: node label, directory, container and release.
+"""Read an installation's node label, database directory, container and release from the ovn-central Deployment.
 
-Modes for which the procedures are not made (a single server on a volume, a hosted control plane) are refused with what
-gave them away. Pure: the object may come from an API server or from a file.
+Unsupported modes, such as a single server on a volume or a hosted control plane, are refused with the setting that
+identifies them. These functions are pure, so the object can come from an API server or a file.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from harness.cluster.kube_objects import container_named, environment
 from harness.errors import Refused
 
 DATABASES_AT = "/etc/ovn"
-"""Where the container has its databases, in every release."""
+"""The database directory inside the container. It is the same in every release."""
 
 _RELEASE = re.compile(r"v\d+\.\d+\.\d+")
 ONLY = "the procedures are for raft clusters on the nodes' own disks"
@@ -27,8 +27,11 @@ Object = Mapping[str, Any]
 
 @dataclass(frozen=True, slots=True)
 class Installation:
-    """An installation of Kube-OVN. ``directory`` is the databases' directory on the node; ``release`` is "" if the
-    image does not say; ``uid`` is that of the namespace kube-system."""
+    """An installation of Kube-OVN.
+
+    ``directory`` is the database directory on the node. ``release`` is "" if the image tag has no version. ``uid`` is
+    the UID of the kube-system namespace.
+    """
 
     namespace: str
     label: tuple[str, str]
@@ -40,7 +43,7 @@ class Installation:
 
 
 def describe(item: Object, nodes: list[Object], uid: str) -> Installation:
-    """Read the Deployment. Raises :class:`Refused` for a mode that can't be worked on."""
+    """Describe the installation from its Deployment. Raise :class:`Refused` if its mode is unsupported."""
     if item.get("kind") == "StatefulSet":
         raise hosted(item["metadata"].get("namespace", ""))
     template = item["spec"]["template"]["spec"]
@@ -60,14 +63,14 @@ def describe(item: Object, nodes: list[Object], uid: str) -> Installation:
 
 
 def hosted(namespace: str) -> Refused:
-    """The refusal of a hosted control plane (``hcp`` in the chart's values), whose members are pods and not nodes."""
+    """Return the error for a hosted control plane (``hcp`` in the chart), whose members are pods instead of nodes."""
     seen = f"{CENTRAL} is a StatefulSet in {namespace}: a hosted control plane"
     todo = "nothing has to be done for a node: its pods keep their names and volumes wherever they run"
     return Refused(seen, why=ONLY, todo=todo)
 
 
 def _check_mode(item: Object, container: Object) -> None:
-    """Raises :class:`Refused` for what Kube-OVN's charts can make beside a cluster of servers on nodes."""
+    """Raise :class:`Refused` if the Deployment is not a Raft cluster with a fixed list of node addresses."""
     env = environment({"containers": [container]}, container["name"])
     refers = [e["name"] for e in container.get("env") or [] if "valueFrom" in e]
     template = item["spec"]["template"]["spec"]
@@ -98,7 +101,7 @@ def _check_mode(item: Object, container: Object) -> None:
 
 
 def _volume(template: Object, container: Object) -> Object:
-    """The volume with the databases."""
+    """Return the volume that holds the databases, or an empty mapping."""
     mounts = container.get("volumeMounts") or []
     name = next((m["name"] for m in mounts if m.get("mountPath", "").rstrip("/") == DATABASES_AT), None)
     return next((v for v in template.get("volumes") or [] if v["name"] == name), {})
@@ -120,7 +123,7 @@ def _directory(template: Object, container: Object) -> str:
 
 
 def _label(template: Object, nodes: list[Object]) -> tuple[str, str]:
-    """The label that places ovn-central: what MASTER_NODES_LABEL of the chart's values names."""
+    """Return the label by which ovn-central selects its nodes (MASTER_NODES_LABEL in the chart's values)."""
     needed = placement.labels_needed(template)
     own = [key for key in needed if not placement.is_reserved(key)] or list(needed)
     if len(own) != 1:
@@ -131,7 +134,7 @@ def _label(template: Object, nodes: list[Object]) -> tuple[str, str]:
     key = own[0]
     if needed[key]:
         return key, needed[key]
-    # The label only needs to exist: its value is the one that nodes have.
+    # The Deployment only requires the label to exist, so take its value from the nodes.
     values = {str(value) for node in nodes if (value := (node["metadata"].get("labels") or {}).get(key)) is not None}
     if len(values) > 1:
         seen = f"nodes have {', '.join(f'{key}={value}' for value in sorted(values))}"

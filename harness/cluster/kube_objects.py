@@ -1,4 +1,4 @@
-"""Kubernetes' JSON as the harness's values. Pure: whatever asks the API server is elsewhere."""
+"""Convert Kubernetes JSON objects to the harness's types. These functions do not contact the API server."""
 
 from __future__ import annotations
 
@@ -16,10 +16,10 @@ Object = Mapping[str, Any]
 
 
 def node(item: Object, listed: tuple[str, ...]) -> Node:
-    """A node; ``listed`` (NODE_IPS) decides which of several internal addresses is the one that raft uses."""
+    """Convert a Node. If it has several internal addresses, ``listed`` (NODE_IPS) selects the one that Raft uses."""
     meta, status = item["metadata"], item.get("status", {})
     internal = [a["address"] for a in status.get("addresses") or [] if a.get("type") == "InternalIP"]
-    # The address that is in NODE_IPS, as it is written there; otherwise the first of the same family, or the first one.
+    # Prefer the address in NODE_IPS, in that notation, then the first of the same IP family, then the first of any.
     spelled = {same(address): address for address in listed}
     known = [spelled[same(address)] for address in internal if same(address) in spelled]
     family = [address for address in internal if listed and (":" in address) == (":" in listed[0])]
@@ -34,7 +34,7 @@ def node(item: Object, listed: tuple[str, ...]) -> Node:
 
 
 def same(address: str) -> str:
-    """A canonical spelling, as an IPv6 address has many."""
+    """Return the canonical notation of an address, because an IPv6 address can be written in many ways."""
     try:
         return str(ipaddress.ip_address(address.strip("[]")))
     except ValueError:
@@ -42,8 +42,10 @@ def same(address: str) -> str:
 
 
 def pod(item: Object, container: str, origin: float) -> Pod:
-    """A pod; ``container`` is whose environment counts (the first one if there is none of that name), ``origin`` the
-    moment that the executor calls zero."""
+    """Convert a Pod. Times are relative to ``origin``, the zero point of the executor's clock.
+
+    The environment comes from ``container``, or from the first container if none has that name.
+    """
     meta, spec, status = item["metadata"], item["spec"], item.get("status", {})
     labels = dict(meta.get("labels") or {})
     ready = condition(item, "Ready") or {}
@@ -69,8 +71,7 @@ def pod(item: Object, container: str, origin: float) -> Pod:
 
 
 def reason(item: Object) -> str:
-    """Why a pod does not run, in the words that ``kubectl get pod`` has below STATUS (printPod() of kubectl); "" if it
-    does, or is being deleted."""
+    """Return the STATUS that ``kubectl get pod`` shows (printPod() in kubectl), or "" if running or terminating."""
     status = item.get("status", {})
     if item["metadata"].get("deletionTimestamp"):
         return ""
@@ -84,18 +85,18 @@ def reason(item: Object) -> str:
 
 
 def running(item: Object, container: str) -> bool:
-    """Whether that container runs now, so that commands can be run in it."""
+    """Check whether the container is running, so that commands can be executed in it."""
     states = (c for c in item.get("status", {}).get("containerStatuses") or [] if c.get("name") == container)
     return any("running" in (c.get("state") or {}) for c in states)
 
 
 def workload(kind: str, item: Object, container: str) -> Workload:
-    """A Deployment or DaemonSet."""
+    """Convert a Deployment or a DaemonSet."""
     spec, status = item["spec"], item.get("status", {})
     daemon = kind == "DaemonSet"
     replicas = status.get("desiredNumberScheduled", 0) if daemon else spec.get("replicas", 1)
     how = spec.get("updateStrategy" if daemon else "strategy") or {}
-    # As numbers of pods: percentages are rounded up for maxSurge and down for maxUnavailable, but not both to 0.
+    # Convert percentages to pod counts. maxSurge rounds up, maxUnavailable rounds down, and they cannot both be 0.
     rolling = how.get("rollingUpdate") or {}
     surge = _pods(rolling.get("maxSurge", 0 if daemon else "25%"), replicas, math.ceil)
     unavailable = _pods(rolling.get("maxUnavailable", 1 if daemon else "25%"), replicas, math.floor)
@@ -132,13 +133,13 @@ _PLACING = ("nodeSelector", "affinity", "tolerations")
 
 
 def container_named(pod_spec: Object, name: str) -> Object:
-    """That container of a pod; its first one if there is none of that name."""
+    """Return the container called ``name``, or the first container if there is no such container."""
     containers: list[Object] = pod_spec["containers"]
     return next((c for c in containers if c["name"] == name), containers[0])
 
 
 def environment(pod_spec: Object, container: str) -> dict[str, str]:
-    """The variables with a literal value; variables that refer to something are left out."""
+    """Return the container's environment variables, except those that use ``valueFrom``."""
     found = container_named(pod_spec, container).get("env") or []
     return {item["name"]: item.get("value", "") for item in found if "valueFrom" not in item}
 
@@ -156,19 +157,19 @@ def sets_version_compatibility(container: Object) -> bool | None:
 
 
 def container_with(pod_spec: Object, variable: str) -> str:
-    """The name of the container that has ``variable``; the first one's if none has."""
+    """Return the name of the container that defines ``variable``, or of the first container if none does."""
     containers: list[Object] = pod_spec["containers"]
     having = (c["name"] for c in containers if any(e["name"] == variable for e in c.get("env") or []))
     return str(next(having, containers[0]["name"]))
 
 
 def condition(item: Object, kind: str) -> Object | None:
-    """That condition of an object's status."""
+    """Return the status condition of type ``kind``, or None."""
     return next((c for c in item.get("status", {}).get("conditions") or [] if c.get("type") == kind), None)
 
 
 def moment(text: str | None) -> float | None:
-    """An RFC 3339 time as seconds since 1970."""
+    """Convert an RFC 3339 timestamp to Unix time."""
     return datetime.fromisoformat(text.replace("Z", "+00:00")).timestamp() if text else None
 
 
@@ -179,9 +180,9 @@ def _pods(value: Any, replicas: int, rounding: Any) -> int:
 
 
 def rollout_status(kind: str, item: Object) -> RolloutStatus:
-    """What ``kubectl rollout status`` prints at this instant (kubectl's rollout_status.go).
+    """Return the current output of ``kubectl rollout status`` (see rollout_status.go in kubectl).
 
-    Raises ValueError with kubectl's text where it ends with an error: OnDelete, or progress deadline exceeded.
+    Raise ValueError with kubectl's message if the strategy is OnDelete or the progress deadline was exceeded.
     """
     meta, spec, status = item["metadata"], item["spec"], item.get("status", {})
     name = meta["name"]
@@ -206,7 +207,7 @@ def rollout_status(kind: str, item: Object) -> RolloutStatus:
 
 
 def is_rolled_out(item: Object) -> bool:
-    """Whether the status of a DaemonSet says that each pod is made from its present template, and Ready."""
+    """Check whether a DaemonSet's status shows that every pod is up to date and Ready."""
     status = item.get("status", {})
     counts = {status.get(name, 0) for name in ("desiredNumberScheduled", "updatedNumberScheduled", "numberReady")}
     return len(counts) == 1 and item["metadata"].get("generation", 0) <= status.get("observedGeneration", 0)
@@ -228,8 +229,10 @@ def _daemonset_status(name: str, spec: Object, status: Object, seen: bool) -> Ro
 
 
 def unlike(wanted: Any, found: Any, where: str = "") -> list[str]:
-    """The names of fields that ``found`` lacks, or has with another value than ``wanted``. What it has besides does not
-    count: the API server and admission add to a pod's spec."""
+    """Return the paths of the fields in ``wanted`` that are missing or different in ``found``.
+
+    Additional fields are ignored, because the API server and admission controllers add to a pod's spec.
+    """
     if wanted == found:
         return []
     if isinstance(wanted, Mapping) and isinstance(found, Mapping):
@@ -244,8 +247,11 @@ def unlike(wanted: Any, found: Any, where: str = "") -> list[str]:
 
 
 def held_back(item: Object, pods: Iterable[Object], ours: str) -> tuple[str, ...]:
-    """What :attr:`Workload.unsupported` says of a paused Deployment if its pods lack a change of the template, which
-    they would get when the rollout is resumed. NODE_IPS does not count, nor a rollout that ovnswap has paused."""
+    """Return a :attr:`Workload.unsupported` value if a paused Deployment has a pending template change, or else ().
+
+    Resuming the rollout would apply that change to the pods. Changes to NODE_IPS are ignored, as are rollouts that
+    ovnswap has paused.
+    """
     spec = item["spec"]
     if not spec.get("paused") or spec.get("minReadySeconds") == BRAKE:
         return ()
@@ -260,14 +266,17 @@ def held_back(item: Object, pods: Iterable[Object], ours: str) -> tuple[str, ...
 
 
 def lacks(pod: Object, item: Object) -> list[str]:
-    """The fields of the template of the Deployment ``item`` that ``pod`` has otherwise, but for NODE_IPS."""
+    """Return the template fields of the Deployment ``item`` that differ in ``pod``, except expected differences."""
     template, made = item["spec"]["template"]["spec"], pod["spec"]
     return [field for field in unlike(template, made) if not _is_known(field, template, made)]
 
 
 def _is_known(field: str, template: Object, made: Object) -> bool:
-    """Whether ``field`` may differ in a pod though nobody has changed the template: admission may take an image from
-    another registry, or by its digest, and pull it always."""
+    """Check whether a difference between a pod and its template is expected.
+
+    NODE_IPS may differ. Admission controllers may also change an image's registry, pin its digest or set its pull
+    policy.
+    """
     if not field.endswith(".image"):
         return field.endswith((".env.NODE_IPS.value", ".imagePullPolicy"))
     there, wanted = (container_named(one, field.split(".")[1])["image"].rpartition("/")[2] for one in (made, template))
@@ -275,8 +284,10 @@ def _is_known(field: str, template: Object, made: Object) -> bool:
 
 
 def changers(item: Object, but: str, before: Object | None = None) -> str:
-    """The last other manager of the object's fields since it was as ``before``, as `` by NAME``; "" if there is none:
-    taking a field away leaves no mark in ``managedFields``."""
+    """Return `` by NAME at TIME`` for the latest field manager since ``before``, or "" if there is none.
+
+    The manager ``but`` and kube-controller-manager are ignored. Removing a field leaves no entry in ``managedFields``.
+    """
     known = {
         (f.get("manager"), f.get("time")) for f in (before["metadata"].get("managedFields") or [] if before else [])
     }

@@ -1,6 +1,6 @@
-"""Checks names from people's text before they get into commands, by the rules of Kubernetes.
+"""Validate user-supplied names against the Kubernetes naming rules before they are used in commands.
 
-See "Object Names and IDs" and "Labels and Selectors" in its documentation.
+See "Object Names and IDs" and "Labels and Selectors" in the Kubernetes documentation.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ _QUALIFIED = re.compile(r"[A-Za-z0-9](?:[-A-Za-z0-9_.]*[A-Za-z0-9])?")
 
 
 def is_object_name(text: str) -> bool:
-    """Whether a node or a pod can be called so."""
+    """Check whether ``text`` is a valid node or pod name."""
     return len(text) <= 253 and _SUBDOMAIN.fullmatch(text) is not None
 
 
@@ -23,7 +23,7 @@ def is_namespace(text: str) -> bool:
 
 
 def is_label(key: str, value: str) -> bool:
-    """Whether ``key=value`` can be a label."""
+    """Check whether ``key=value`` is a valid label."""
     prefix, slash, name = key.rpartition("/")
     if slash and not is_object_name(prefix):
         return False

@@ -1,6 +1,6 @@
-"""On which nodes ovn-central's pods may run: the label that places them, who else writes it, and what else counts.
+"""Determine which nodes can run ovn-central's pods, based on labels, node affinity and taints.
 
-The rules are Kubernetes' ("Assigning Pods to Nodes", "Taints and Tolerations").
+See "Assigning Pods to Nodes" and "Taints and Tolerations" in the Kubernetes documentation.
 """
 
 from __future__ import annotations
@@ -14,30 +14,33 @@ from harness.util.quoting import word
 Object = Mapping[str, Any]
 
 OWN_LABEL = "kube-ovn/role=master"
-"""The label that Kube-OVN's charts use where nobody has chosen another one."""
+"""The default node label in Kube-OVN's charts."""
 
 _RESERVED = ("kubernetes.io", "k8s.io", "x-k8s.io")
 _KUBE_OVN = "ovn.kubernetes.io"
 _OF_EVERY_NODE = ("kubernetes.io/os", "kubernetes.io/arch", "beta.kubernetes.io/os", "beta.kubernetes.io/arch")
 _CORDON = ("node.kubernetes.io/unschedulable", "", "NoSchedule")
 _DOWN = ("node.kubernetes.io/not-ready", "node.kubernetes.io/unreachable")
-"""Taints of a node that does not answer, which other checks are about."""
+"""The taints of a NotReady or unreachable node. Other checks cover these conditions."""
 
 
 def is_reserved(key: str) -> bool:
-    """Whether the label belongs to Kubernetes, so that the platform sets it again when somebody has taken it away.
+    """Check whether Kubernetes reserves the label, in which case the platform may restore it after removal.
 
-    Talos does so whenever the Node's status changes (internal/app/machined/pkg/controllers/k8s/node_apply.go), k3s when
-    it starts (k3s-io/k3s#2124), Cluster API with the Machine's labels. Which domains are reserved: Kubernetes,
-    "Well-Known Labels, Annotations and Taints"; ``ovn.kubernetes.io`` is Kube-OVN's.
+    Talos restores it whenever the Node's status changes (internal/app/machined/pkg/controllers/k8s/node_apply.go), k3s
+    at startup (k3s-io/k3s#2124), and Cluster API from the Machine's labels. The reserved domains are listed in
+    "Well-Known Labels, Annotations and Taints". ``ovn.kubernetes.io`` belongs to Kube-OVN.
     """
     domain = key.rpartition("/")[0]
     return any(f".{domain}".endswith(f".{one}") for one in _RESERVED) and domain != _KUBE_OVN
 
 
 def own_label(view: ClusterView) -> str:
-    """What to do so that a label of its own places ovn-central. It begins with all members, one that is to leave
-    included: the chart makes NODE_IPS and the replicas of the nodes that have the label."""
+    """Return instructions for switching ovn-central to a dedicated node label.
+
+    They label all members, including a departing one, because the chart derives NODE_IPS and the replica count from the
+    labeled nodes.
+    """
     members = [word(node.name) for node in view.labelled() if node.address in view.node_ips]
     return (
         f"place {CENTRAL} by a label of its own first: kubectl label node {' '.join(members)} {OWN_LABEL}; then set "
@@ -47,8 +50,11 @@ def own_label(view: ClusterView) -> str:
 
 
 def replacing(view: ClusterView, name: str, spare: str = "SPARE") -> str:
-    """What to type to put ``spare`` in the place of the member ``name``, which is down. If a platform would give its
-    label back to the node, that leaves Kubernetes first, and the member is known by its address."""
+    """Return the commands that replace the failed member ``name`` with ``spare``.
+
+    If the platform could restore the node's label, the Node is deleted first and the member is identified by its
+    address.
+    """
     node = view.node(name)
     if node is None or not is_reserved(view.label[0]):
         return f"ovnswap plan replace {word(name)} --with {word(spare)}"
@@ -56,10 +62,10 @@ def replacing(view: ClusterView, name: str, spare: str = "SPARE") -> str:
 
 
 def labels_needed(placing: Object) -> dict[str, str]:
-    """The labels without each of which no node gets such a pod, with their values; "" for one that has only to exist.
+    """Return the labels that a node must have to run the pod. The value is "" if a label only has to exist.
 
-    Labels that the chart's values name (MASTER_NODES_LABEL) stand in the node affinity since Kube-OVN v1.15.18; beside
-    them the nodeSelector may ask for others, which stay with the node.
+    Since Kube-OVN v1.15.18, the labels from the chart's values (MASTER_NODES_LABEL) are in the node affinity. They take
+    precedence over any further labels in the nodeSelector, which are not moved between nodes.
     """
     selector: dict[str, str] = dict(placing.get("nodeSelector") or {})
     named = [one for term in _terms(placing) or [] for one in term.get("matchExpressions") or []]
@@ -77,8 +83,7 @@ def labels_needed(placing: Object) -> dict[str, str]:
 
 
 def closed(view: ClusterView, node: Node) -> tuple[str, str] | None:
-    """(why a new ovn-central pod would not get to ``node`` though it has the label that places them, what opens it);
-    None if nothing that is known speaks against it."""
+    """Return (reason, fix) if ovn-central could not be scheduled on ``node`` even with its label, or else None."""
     central = view.workload(CENTRAL)
     placing = central.placing if central is not None else {}
     if "tolerations" in placing:
@@ -105,14 +110,14 @@ def closed(view: ClusterView, node: Node) -> tuple[str, str] | None:
 
 
 def _terms(placing: Object) -> list[Object] | None:
-    """The alternatives of the required node affinity; None if there is none."""
+    """Return the terms of the required node affinity, or None if the pod has no such affinity."""
     affinity = (placing.get("affinity") or {}).get("nodeAffinity") or {}
     required = affinity.get("requiredDuringSchedulingIgnoredDuringExecution")
     return list(required.get("nodeSelectorTerms") or []) if required else None
 
 
 def _fits(placing: Object, labels: Mapping[str, str]) -> bool:
-    """Whether a node with ``labels`` may get the pod. Its name is among them as ``metadata.name``."""
+    """Check whether ``labels`` satisfy the affinity and nodeSelector. The key ``metadata.name`` is the node name."""
     terms = _terms(placing)
     chosen = terms is None or any(
         all(_matches(one, labels) for part in ("matchExpressions", "matchFields") for one in term.get(part) or [])

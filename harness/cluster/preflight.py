@@ -1,4 +1,4 @@
-"""One verdict on a cluster, or on a plan for it."""
+"""The result of a preflight check of a cluster or a plan."""
 
 from __future__ import annotations
 
@@ -9,17 +9,19 @@ from typing import Any
 OK, WARN, REFUSED = "ok", "warn", "refused"
 
 INTEGRITY_CHECK_RELEASES = ("v1.15.9", "v1.15.10", "v1.16.0", "v1.16.1")
-"""Kube-OVN releases whose leader deletes its database when it has fewer servers than NODE_IPS (Kube-OVN's
-pkg/ovn_leader_checker)."""
+"""Kube-OVN releases whose leader deletes its database if it has fewer servers than NODE_IPS lists.
+
+See pkg/ovn_leader_checker in Kube-OVN.
+"""
 
 
 @dataclass(frozen=True, slots=True)
 class Check:
-    """One verdict: ``ok``, ``warn`` or ``refused``, with what was seen, why it matters and what to do.
+    """The result of one check: ``ok``, ``warn`` or ``refused``, with the problem, its cause and the fix.
 
-    ``commands`` are typed in this order to do it, where one is not enough. ``evidence`` names the source of what was
-    seen. ``hosts`` and ``databases`` are what it is about; none means the whole cluster. A plan that takes just these
-    hosts out, or brings them in, mends what was seen, unless it ``forbids_all``.
+    ``commands`` lists the commands to run in order, if the fix needs several. ``evidence`` names the sources of the
+    observation. ``hosts`` and ``databases`` give the scope, and are empty for the whole cluster. A plan that removes or
+    adds exactly these hosts fixes the problem, unless ``forbids_all`` is set.
     """
 
     id: str
@@ -38,13 +40,13 @@ class Check:
 
     @classmethod
     def from_dict(cls, data: Mapping[str, Any]) -> Check:
-        """What :meth:`as_dict` gave, also from a file of an older release. Raises TypeError for other keys."""
+        """Load the output of :meth:`as_dict`, also from an older release. Raise TypeError for unknown keys."""
         values: dict[str, Any] = {key: tuple(v) if isinstance(v, list) else v for key, v in data.items()}
         return cls(**values)
 
     @property
     def brief(self) -> str:
-        """``todo`` in one line, with its commands unless somebody has to look or log in between them."""
+        """The fix in one line. It includes the commands unless they need manual inspection or a login."""
         if any(not one.startswith("kubectl ") or one.startswith("kubectl get") for one in self.commands):
             return f"{self.todo} (the commands: ovnswap status -v)"
         typed = "; ".join(command.partition("  # ")[0] for command in self.commands)

@@ -1,7 +1,7 @@
-"""What raft servers write to their files, as values: the same in the simulator and on real servers.
+"""Events for the records that Raft servers write to their files. The simulator and real servers use the same types.
 
-After a crash a server knows only its file, and ``ovsdb-tool check-cluster`` judges by files. Events are in the order of
-each file; ``sim`` also knows the order of time between files.
+The file is all that survives a crash, and ``ovsdb-tool check-cluster`` also checks files. Events are ordered within
+each file. Only ``sim`` also orders them across files.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ from harness.cluster import Database
 
 
 class Source(NamedTuple):
-    """Whose file: the server ``sid`` of ``database`` on ``node``."""
+    """The origin of an event: the file of the server ``sid`` of ``database`` on ``node``."""
 
     database: Database
     node: str
@@ -21,8 +21,11 @@ class Source(NamedTuple):
 
 
 class Appended(NamedTuple):
-    """An entry at ``position``; one below the end of the log cuts the log off there first. ``data`` is what tells
-    entries apart (a command's id or text, or None), ``servers`` a configuration (sid -> address)."""
+    """A log entry was written at ``position``. Existing entries at or after that position are truncated first.
+
+    ``data`` identifies the entry by a command's ID or text, and may be None. ``servers`` is a configuration that maps
+    server IDs to addresses.
+    """
 
     position: int
     term: int
@@ -31,31 +34,31 @@ class Appended(NamedTuple):
 
 
 class Committed(NamedTuple):
-    """Everything up to ``position`` is committed, as this server knows."""
+    """The server learned that all entries up to ``position`` are committed."""
 
     position: int
 
 
 class Term(NamedTuple):
-    """A term, and the server's vote in it (None: it has not voted, or as before)."""
+    """A term and the server's vote in it. ``vote`` is None if the server has not voted or its vote is unchanged."""
 
     term: int
     vote: str | None
 
 
 class Led(NamedTuple):
-    """``sid`` leads ``term``: written by the leader when it takes office, by others when they first hear of it."""
+    """``sid`` is the leader of ``term``. The leader writes this when elected, and followers when they learn of it."""
 
     term: int
     sid: str
 
 
 class Left(NamedTuple):
-    """The server has left the cluster: its file is never opened again."""
+    """The server has left the cluster, and its file will not be opened again."""
 
 
 class Contents(NamedTuple):
-    """A whole file. ``base`` is the last index that its snapshot covers; ``led`` are its notes (term, who led it)."""
+    """The contents of a file. ``base`` is the last index in its snapshot. ``led`` lists (term, leader) records."""
 
     cid: str | None
     base: int
@@ -69,8 +72,7 @@ class Contents(NamedTuple):
 
 
 class Opened(NamedTuple):
-    """A process began with this file. ``remotes``: the servers that a server asks which has not joined yet (else
-    empty)."""
+    """A process started with this file. ``remotes`` lists the servers that it contacts to join, if it is joining."""
 
     address: str
     joining: bool
@@ -79,14 +81,17 @@ class Opened(NamedTuple):
 
 
 class Rewritten(NamedTuple):
-    """The file was replaced by a snapshot and what follows it."""
+    """The file was replaced with a snapshot and the subsequent records."""
 
     contents: Contents
 
 
 class Stopped(NamedTuple):
-    """The process has ended. ``lost`` are events that went with the machine's power: not synced, or synced by a disk
-    that lied. ``term`` and ``vote`` are what the server knew to be durable."""
+    """The process has exited.
+
+    ``lost`` lists the events that a power failure discarded, because they were not synced or the disk ignored the sync.
+    ``term`` and ``vote`` are the values that the server considered durable.
+    """
 
     lost: tuple[Appended | Committed | Term | Led | Left, ...]
     term: int
@@ -97,7 +102,7 @@ Fact: TypeAlias = Appended | Committed | Term | Led | Left | Opened | Rewritten 
 
 
 class RaftEvent(NamedTuple):
-    """One event, at ``at`` cluster seconds (of the look that found it, where the backend knows no better)."""
+    """An event at ``at`` cluster seconds. If the backend has no exact time, this is the time of the poll."""
 
     at: float
     source: Source
@@ -105,7 +110,7 @@ class RaftEvent(NamedTuple):
 
 
 def gathered(cid: str | None, base: int, base_term: int, servers: Mapping[str, str], facts: Iterable[Fact]) -> Contents:
-    """The file as a server reads it when it starts: the snapshot, and what is left of the records after it."""
+    """Replay ``facts`` on top of a snapshot, and return the contents that a starting server would read."""
     entries: list[Appended] = []
     led: list[tuple[int, str]] = []
     term, vote, commit = 0, None, base

@@ -1,14 +1,13 @@
-"""The text of ``ovs-appctl cluster/status`` and :class:`~harness.cluster.MemberStatus`, in both directions.
+"""Convert between the output of ``ovs-appctl cluster/status`` and :class:`~harness.cluster.MemberStatus`.
 
-:func:`render` prints what ovsdb-server prints (ovsdb/raft.c). :func:`parse` reads that, and what becomes of it
-on its way through a terminal or a web page: indentation and blank lines lost, CRLF, trailing blanks, the prompt line
-above it, and the ``status: ok`` that ``kubectl ko`` puts below it. Every line of the text is one row of a table. OVS
-before 2.15 prints no elections, no ``Disconnections:`` and no ``last msg`` (ovsdb/raft.c of 2.14 and 2.15).
+:func:`render` produces the same text as ovsdb-server (ovsdb/raft.c). :func:`parse` also accepts text that was copied
+from a terminal or a web page. It tolerates lost indentation and blank lines, CRLF, trailing spaces, a preceding prompt,
+and the ``status: ok`` that ``kubectl ko`` appends. :data:`KINDS` describes every line. OVS before 2.15 omits elections,
+``Disconnections:`` and ``last msg`` (ovsdb/raft.c of 2.14 and 2.15).
 
-Releases to come may print more. Above ``Servers:``, a line ``Some words: value`` with words of no row is passed over:
-it is in no field, and :func:`render` does not bring it back. Anything else that is unknown is an error, and so is a row
-that is missing, repeated or out of its place. A value with brackets may name a server: such a line is never passed
-over, so that no pending change is overlooked.
+Future releases may print more lines. Above ``Servers:``, a line of the form ``Unknown label: value`` is skipped, and
+:func:`render` does not reproduce it. Any other unknown line is an error, as is a missing, repeated or misplaced line. A
+line with parentheses in its value is never skipped, because it may name a server with a pending change.
 """
 
 from __future__ import annotations
@@ -24,14 +23,17 @@ from harness.cluster.addresses import is_raft_address
 from harness.util.terminal_text import plain_lines
 
 TAKEN_ON = ("started removal", "sent removal request")
-"""How answers of ``cluster/kick`` begin that mean success. A leader that is told to kick itself answers nothing, and
-leaves (ovsdb/raft.c)."""
+"""The prefixes of successful ``cluster/kick`` responses.
+
+A leader that is asked to kick itself returns an empty response and leaves the cluster (ovsdb/raft.c).
+"""
 
 
 class StatusError(ValueError):
-    """The text is no status.
+    """The text is not a valid status.
 
-    ``line_number`` counts from 1 (0: there is no line at all), ``line`` is that line, ``reason`` what was expected.
+    ``line_number`` counts from 1, and is 0 for empty input. ``line`` is the offending line, and ``reason`` describes
+    what was expected.
     """
 
     def __init__(self, line_number: int, line: str, reason: str) -> None:
@@ -42,19 +44,19 @@ class StatusError(ValueError):
 
 
 class Empty(StatusError):
-    """There is nothing but blanks and prompts."""
+    """The text contains only whitespace and prompts."""
 
 
 class Truncated(StatusError):
-    """The text ends too early; ``line`` is the last one."""
+    """The text ends prematurely. ``line`` is its last line."""
 
 
 class Malformed(StatusError):
-    """A line is not what comes at its place."""
+    """A line does not have the format that is expected at its position."""
 
 
 class ErrorKind(Enum):
-    """What an error that ovsdb-server or ovs-appctl printed means (ovsdb/raft.c)."""
+    """The categories of errors that ovsdb-server and ovs-appctl print (ovsdb/raft.c)."""
 
     UNKNOWN_CLUSTER = "unknown cluster"
     UNKNOWN_SERVER = "unknown server"
@@ -65,7 +67,7 @@ class ErrorKind(Enum):
 
 
 class ServerError(StatusError):
-    """The server, or the tool that asked it, answered with an error: ``text`` is all of it, ``kind`` its meaning."""
+    """The server or the client tool returned an error. ``text`` is the full message, and ``kind`` its category."""
 
     def __init__(self, text: str, kind: ErrorKind, line_number: int = 1, line: str = "") -> None:
         super().__init__(line_number, line or text, f"an error ({kind.value}) in place of a status")
@@ -73,10 +75,11 @@ class ServerError(StatusError):
         self.kind = kind
 
 
-_END = r"(\b|\S*appctl: )"  # a client older than the server puts no newline after the server's text
+_END = r"(\b|\S*appctl: )"  # A client that is older than the server omits the newline after the server's text.
 _ERRORS = (
     (rf"unknown cluster{_END}", ErrorKind.UNKNOWN_CLUSTER),
-    (r'"cluster/status" is not a valid command', ErrorKind.UNKNOWN_CLUSTER),  # known once a clustered file is open
+    # The server only registers this command once it has opened a clustered file.
+    (r'"cluster/status" is not a valid command', ErrorKind.UNKNOWN_CLUSTER),
     (rf"unknown server{_END}", ErrorKind.UNKNOWN_SERVER),
     (rf"failed to send removal request{_END}", ErrorKind.NOT_SENT),
     (r"request via unixctl to (remove|add) .* failed\b", ErrorKind.REFUSED),
@@ -101,12 +104,12 @@ _PROMPT = re.compile(
 
 
 def is_prompt(line: str) -> bool:
-    """Whether ``line`` is a shell's prompt, a typed command, or a code fence: what stands around a pasted status."""
+    """Check whether ``line`` is a shell prompt, a command or a code fence, which often surround a pasted status."""
     return _PROMPT.match(line.strip()[:400]) is not None
 
 
 def classify_error(text: str) -> ServerError | None:
-    """The error that ``text`` (an answer to ``cluster/*`` of ovs-appctl) is; None if no line of it is an error."""
+    """Return the error in the output of an ovs-appctl ``cluster/*`` command, or None if no line is a known error."""
     for number, line in _content(text):
         for pattern, kind in _ERROR_TABLE:
             if pattern.match(line):
@@ -115,19 +118,19 @@ def classify_error(text: str) -> ServerError | None:
 
 
 def has_no_cluster(error: str) -> bool:
-    """Whether a server answered :func:`classify_error`'s text because none of its databases is clustered."""
+    """Check whether ``error`` means that the server has no clustered database."""
     found = classify_error(error)
     return found is not None and found.kind is ErrorKind.UNKNOWN_CLUSTER
 
 
-# -- what one line means --------------------------------------------------------------------------------------------
+# -- line formats ---------------------------------------------------------------------------------------------------
 
 Fields = Mapping[str, Any]
 Build = Callable[["re.Match[str]"], Fields]
 
 
 class Times(Enum):
-    """How often a line comes."""
+    """The number of times that a line may appear."""
 
     ONCE = "once"
     MAYBE = "maybe"
@@ -136,7 +139,11 @@ class Times(Enum):
 
 @dataclass(frozen=True, slots=True)
 class Kind:
-    """One kind of line: how it begins (``label``), its whole ``shape``, what it says. Tuples of fields add up."""
+    """The format of one kind of line.
+
+    ``label`` is its prefix, ``shape`` matches the whole line, and ``build`` extracts the fields. Tuple fields from
+    repeated lines are concatenated.
+    """
 
     label: str
     shape: re.Pattern[str]
@@ -165,7 +172,7 @@ _CONNECTION = re.compile(rf"(\()?(->|<-)({_NICK})(?(1)\))", re.ASCII)
 
 
 def _address(text: str) -> str:
-    """``text``, which will stand in commands and lists of addresses. Raises ValueError if it is none."""
+    """Return ``text`` if it is a valid address, or raise ValueError. The value is later used in commands."""
     if not is_raft_address(text):
         raise ValueError(f"{text!r} is no address")
     return text
@@ -213,11 +220,11 @@ _READ: Mapping[str, Callable[[str], Any]] = {
     **dict.fromkeys(("term", "log_start", "log_end", "uncommitted", "unapplied", "disconnections"), int),
     **dict.fromkeys(("election_started_ms", "election_won_ms", "election_timer", "election_timer_new"), int),
 }
-"""How the text of a field is read, where it does not stay text."""
+"""The converters for fields that need parsing or validation."""
 
 
 def _fields(found: re.Match[str]) -> Fields:
-    """Each named group is the field of that name."""
+    """Convert each named group to the field with the same name."""
     given = found.groupdict()
     return {name: None if text is None else _READ.get(name, str)(text) for name, text in given.items()}
 
@@ -227,7 +234,7 @@ def _kind(label: str, rest: str, times: Times = Times.ONCE, build: Build = _fiel
 
 
 def _id(name: str) -> str:
-    """A server's or a cluster's id: the beginning, and the whole in brackets."""
+    """Return the pattern for a server or cluster ID: four digits, followed by the full UUID in parentheses."""
     return rf"([0-9a-f]{{4}}) \((?P<{name}>\1[0-9a-f]{{4}}(?:-[0-9a-f]{{4}}){{3}}-[0-9a-f]{{12}})\)"
 
 
@@ -264,14 +271,14 @@ KINDS = (
     _SERVER_LINE,
     _kind(_STORAGE, r" (?P<storage>\S.*)", Times.MAYBE),
 )
-"""Every line of the text, in its order."""
+"""All kinds of lines, in the order in which they appear."""
 
 
 # -- reading --------------------------------------------------------------------------------------------------------
 
 
 def parse(text: str) -> MemberStatus:
-    """What ``text`` says. Raises :class:`StatusError`: Empty, Truncated, Malformed or ServerError, naming the line."""
+    """Parse a status. Raise a :class:`StatusError` (Empty, Truncated, Malformed or ServerError) that names the line."""
     lines = list(_content(text))
     if not lines:
         raise Empty(0, "", "no status: nothing but blanks")
@@ -297,12 +304,12 @@ _SERVER_BEGINS = re.compile(rf"{_NICK} \([0-9a-f]{{1,4}}(?:$| )")
 
 
 def begins_line(line: str) -> bool:
-    """Whether ``line``, without blanks around it, begins as one of a status's lines does, other than the first."""
+    """Check whether the stripped ``line`` starts like a status line other than the first."""
     return any(kind.label and kind.fits(line) for kind in KINDS) or _SERVER_BEGINS.match(line) is not None
 
 
 def is_whole_line(line: str) -> bool:
-    """Whether ``line``, without blanks around it, is all of a status's line, other than the first."""
+    """Check whether the stripped ``line`` is a complete status line other than the first."""
     kind = next((kind for kind in KINDS if kind.label and kind.fits(line)), _SERVER_LINE)
     found = kind.shape.fullmatch(line)
     try:
@@ -312,7 +319,7 @@ def is_whole_line(line: str) -> bool:
 
 
 def _content(text: str) -> Iterator[tuple[int, str]]:
-    """(number, stripped line) of every line that says something: no blanks, and no prompts above or below."""
+    """Return (line number, stripped line) pairs, omitting blank lines and leading and trailing prompts."""
     lines = [(n, line.strip()) for n, line in enumerate(plain_lines(text), 1)]
     lines = [(number, line) for number, line in lines if line]
     while lines and is_prompt(lines[0][1]):
@@ -323,7 +330,7 @@ def _content(text: str) -> Iterator[tuple[int, str]]:
 
 
 def _find(kind: Kind, taken: int, lines: list[tuple[int, str]], position: int) -> int | None:
-    """Where the next line is, if it is of ``kind``; lines of releases to come are passed over."""
+    """Return the index of the next line if it is of ``kind``, or None. Skip unknown lines from future releases."""
     if taken and kind.times is not Times.ANY:
         return None
     while kind.label not in ("", _STORAGE) and position < len(lines) and _is_foreign(lines[position][1]):
@@ -367,7 +374,7 @@ def _problem(reason: str, text: str, lines: list[tuple[int, str]], position: int
 
 
 def render(status: MemberStatus) -> str:
-    """Exactly what ``ovs-appctl cluster/status`` prints, and the line below it if ``storage`` is known."""
+    """Format ``status`` exactly like ``ovs-appctl cluster/status``. Append the storage status if it is known."""
     return "\n".join(_lines(status)) + "\n"
 
 

@@ -1,6 +1,6 @@
-"""A recording: what one run showed over time, as frozen values. Reports draw it; nothing is decided from it.
+"""An immutable timeline of one run. Reports display it, and no decision depends on it.
 
-Times are cluster seconds on the executor's clock. Only changes are kept, so a quiet hour costs nothing.
+Times are cluster seconds on the executor's clock. Only changes are stored, so idle periods take no space.
 """
 
 from __future__ import annotations
@@ -14,11 +14,10 @@ from harness.cluster.client_history import History
 
 @dataclass(frozen=True, slots=True)
 class Seen:
-    """What the server of one node showed from ``at`` on, until the next one.
+    """The state of one node's server from ``at`` until the next entry.
 
-    ``role`` is leader, follower or candidate, or what the server is instead (``joining``, ``leaving``,
-    ``disconnected``), or "" while nobody answers there. ``sid`` has four digits. ``members`` are the hosts of the
-    configuration that this server believes in, one for each server.
+    ``role`` is leader, follower, candidate, ``joining``, ``leaving`` or ``disconnected``. It is "" while the server
+    does not respond. ``sid`` has four digits. ``members`` has the host of each server in this server's configuration.
     """
 
     at: float
@@ -30,7 +29,7 @@ class Seen:
 
 @dataclass(frozen=True, slots=True)
 class Lane:
-    """One node's server of one database over time; ``host`` is the node's address."""
+    """The timeline of one database's server on one node. ``host`` is the node's address."""
 
     database: Database
     node: str
@@ -40,7 +39,7 @@ class Lane:
 
 @dataclass(frozen=True, slots=True)
 class Margin:
-    """From ``at`` on ``servers`` more servers of a database could fail; below 0 the majority is gone, None: unknown."""
+    """The number of failures that a database tolerates from ``at``. It is negative without quorum, None if unknown."""
 
     at: float
     servers: int | None
@@ -48,8 +47,10 @@ class Margin:
 
 @dataclass(frozen=True, slots=True)
 class RecordedStep:
-    """One step as it was run: exact commands, its answer, and what became of it (done, skipped, failed, begun).
-    ``step`` is the name of its class."""
+    """An executed step, with its exact commands, its reply and its outcome (done, skipped, failed or begun).
+
+    ``step`` is the name of the step's class.
+    """
 
     number: int
     title: str
@@ -63,7 +64,7 @@ class RecordedStep:
 
 @dataclass(frozen=True, slots=True)
 class Attempt:
-    """The operator typed the command once: the steps that were begun, of how many, and how it ended."""
+    """One invocation of the command: the steps that started, the total number of steps, and the result."""
 
     steps: tuple[RecordedStep, ...]
     total: int
@@ -71,8 +72,7 @@ class Attempt:
 
 
 class Kind(Enum):
-    """What a mark is about: how the RUN goes, a FAULT that was done to the cluster, somebody's HANDS, what RAFT did, a
-    BAD thing."""
+    """The category of a mark: run progress, an injected fault, an operator action, a Raft event or a failure (BAD)."""
 
     RUN = "run"
     FAULT = "fault"
@@ -83,7 +83,7 @@ class Kind(Enum):
 
 @dataclass(frozen=True, slots=True)
 class Mark:
-    """Something that happened at one instant, in words."""
+    """A described event at one point in time."""
 
     at: float
     kind: Kind
@@ -92,7 +92,7 @@ class Mark:
 
 @dataclass(frozen=True, slots=True)
 class Letter:
-    """A message between two servers of a database (hosts). ``held``: the way was cut when it was sent."""
+    """A message between the servers on two hosts. ``held`` means that the link was down when it was sent."""
 
     at: float
     database: Database
@@ -104,9 +104,10 @@ class Letter:
 
 @dataclass(frozen=True, slots=True)
 class Recording:
-    """One run on one backend. ``focus`` is the instant to look at: the first bad thing, else the last fault.
+    """The timeline of one run on one backend.
 
-    ``letters`` are messages around it; only ``sim`` overhears them. ``labels`` names the nodes of hosts.
+    ``focus`` is the time of the first failure, or else of the last fault. ``letters`` are the messages around that
+    time, which only ``sim`` captures. ``labels`` maps hosts to node names.
     """
 
     backend: str

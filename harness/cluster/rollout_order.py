@@ -1,9 +1,9 @@
-"""Which ovn-central pod a rollout deletes next, read from the pods before it happens.
+"""Predict which ovn-central pod a rollout will delete next.
 
-The ReplicaSet's ranking is exact on Kubernetes 1.20 and 1.21: NotReady first, then the most recently Ready. From 1.22
-on the times are compared on a logarithmic scale with a random tie-break, and ``pod-deletion-cost`` outranks them
-(Kubernetes: ``ActivePodsWithRanks``; feature gates ``PodDeletionCost`` and ``LogarithmicScaleDown``). Where nobody has
-told the release, it may be either.
+On Kubernetes 1.20 and 1.21, the ReplicaSet's order is deterministic: NotReady pods first, then the pod that became
+Ready most recently. Since 1.22, times are compared on a logarithmic scale with a random tie-break, and
+``pod-deletion-cost`` takes precedence over them. See ``ActivePodsWithRanks`` and the feature gates ``PodDeletionCost``
+and ``LogarithmicScaleDown``. If the version is unknown, both behaviors are considered possible.
 """
 
 from __future__ import annotations
@@ -19,21 +19,21 @@ GO_COST = -1000
 COST_SINCE = (1, 22)
 
 BRAKE = 30
-"""The ``minReadySeconds`` that ovn-central has while we replace its pods. With it, a paused rollout is our own."""
+"""The ``minReadySeconds`` of ovn-central while ovnswap replaces its pods. It marks a rollout that ovnswap paused."""
 
 
 def has_deletion_cost(view: ClusterView) -> bool:
-    """Whether this Kubernetes is known to honour the pod-deletion-cost annotation without a feature gate."""
+    """Check whether the Kubernetes version is known to honor pod-deletion-cost without a feature gate."""
     return view.knows(Fact.KUBERNETES) and view.versions.kubernetes >= COST_SINCE
 
 
 def may_have_deletion_cost(view: ClusterView) -> bool:
-    """Whether this Kubernetes honours the annotation, or its release is unknown: the annotation harms nowhere."""
+    """Check whether Kubernetes honors pod-deletion-cost or has an unknown version. Setting it is always harmless."""
     return not view.knows(Fact.KUBERNETES) or view.versions.kubernetes >= COST_SINCE
 
 
 def outdated(view: ClusterView, workload: Workload) -> tuple[Pod, ...]:
-    """Pods whose container was made with another environment than the workload now asks for, not terminating."""
+    """Return the running or pending pods that do not match the workload's template and are not terminating."""
     return tuple(
         pod
         for pod in view.pods_of(workload.app)
@@ -42,23 +42,27 @@ def outdated(view: ClusterView, workload: Workload) -> tuple[Pod, ...]:
 
 
 def refused(view: ClusterView, workload: Workload) -> tuple[Pod, ...]:
-    """Failed pods with no other pod on their node: a kubelet that starts refuses its pods if the node has lost the
-    label. A failed pod on a node with the label is an old object, and is left out."""
+    """Return the failed pods on unlabeled nodes that have no active pod.
+
+    A starting kubelet rejects its pods if the node has lost the label. A failed pod on a labeled node is only a
+    leftover object.
+    """
     pods = view.pods_of(workload.app)
     served = {pod.node for pod in pods if pod.active} | {node.name for node in view.labelled()}
     return tuple(pod for pod in pods if pod.phase == "Failed" and not pod.terminating and pod.node not in served)
 
 
 def is_updated(pod: Pod, workload: Workload) -> bool:
-    """Whether ``pod`` was made from the workload's present template.
+    """Check whether ``pod`` was created from the workload's current template.
 
-    The environment is compared, not the template hash: a paused Deployment has no ReplicaSet for its new template yet.
+    This compares the environment instead of the template hash, because a paused Deployment has no ReplicaSet for its
+    new template yet.
     """
     return not pod.behind and all(pod.env.get(name) == value for name, value in workload.env.items())
 
 
 def cost(pod: Pod) -> int:
-    """The pod's deletion cost; Kubernetes reads anything else than a number as 0."""
+    """Return the pod's deletion cost. Like Kubernetes, treat a non-numeric value as 0."""
     try:
         return int(pod.annotations.get(DELETION_COST, "0"))
     except ValueError:
@@ -66,14 +70,16 @@ def cost(pod: Pod) -> int:
 
 
 def cost_to_keep(view: ClusterView, mine: Pod) -> int:
-    """The deletion cost with which ``mine`` outlasts all others, some of which may have one from an earlier run."""
+    """Return a deletion cost that makes ``mine`` the last pod deleted. Others may have a cost from an earlier run."""
     others = [cost(pod) + 1 for pod in view.pods_of(mine.app) if pod is not mine and pod.active]
     return max([KEEP_COST, *others])
 
 
 def rank(view: ClusterView, pod: Pod, counts: bool | None = None) -> tuple[bool, bool, int, float]:
-    """The ReplicaSet's order of deletion: the least goes first. ``counts``: whether the deletion cost does; None: if
-    the release honours it."""
+    """Return the ReplicaSet's sort key for ``pod``. The pod with the lowest key is deleted first.
+
+    ``counts`` sets whether the deletion cost applies. If it is None, :func:`may_have_deletion_cost` decides.
+    """
     counted = may_have_deletion_cost(view) if counts is None else counts
     return (
         pod.node is not None,
@@ -84,7 +90,7 @@ def rank(view: ClusterView, pod: Pod, counts: bool | None = None) -> tuple[bool,
 
 
 def _first(view: ClusterView, pods: Sequence[Pod]) -> tuple[Pod, ...]:
-    """The one of ``pods`` that goes first; two, if that depends on a release that nobody has told."""
+    """Return the pod that is deleted first, or both candidates if that depends on an unknown Kubernetes version."""
     if not pods:
         return ()
     ways = dict.fromkeys((may_have_deletion_cost(view), has_deletion_cost(view)))
@@ -93,29 +99,31 @@ def _first(view: ClusterView, pods: Sequence[Pod]) -> tuple[Pod, ...]:
 
 
 def next_victims(view: ClusterView, workload: Workload) -> tuple[Pod, ...]:
-    """The outdated pod that the rollout will delete next, or both that it may be; none if there is none."""
+    """Return the outdated pods that the rollout may delete next. There are at most two candidates."""
     return _first(view, outdated(view, workload))
 
 
 def next_victim(view: ClusterView, workload: Workload) -> Pod | None:
-    """The first of :func:`next_victims`; None if there is none."""
+    """Return the first of :func:`next_victims`, or None."""
     return next(iter(next_victims(view, workload)), None)
 
 
 def must_be_chosen(view: ClusterView, workload: Workload, victim: Pod) -> bool:
-    """Whether chance decides between ``victim`` and another Ready pod, unless a deletion cost is set."""
+    """Check whether a deletion cost must be set so that ``victim`` is deleted before every other Ready pod."""
     others = [pod for pod in outdated(view, workload) if pod is not victim and pod.ready]
     return may_have_deletion_cost(view) and victim.ready and any(cost(pod) <= cost(victim) for pod in others)
 
 
 def is_certain(view: ClusterView, victim: Pod) -> bool:
-    """Whether no other pod can go before ``victim``, once that has the least deletion cost."""
+    """Check whether ``victim`` is certain to be deleted first once it has the lowest deletion cost."""
     return has_deletion_cost(view) or not victim.ready or not alike(view, victim)
 
 
 def alike(view: ClusterView, victim: Pod) -> tuple[Pod, ...]:
-    """Outdated pods that may go before ``victim`` where costs do not count: pods that got Ready in the same second, or
-    at an unknown time."""
+    """Return the outdated pods that may be deleted before ``victim`` if deletion costs are ignored.
+
+    These pods became Ready within a second of ``victim``, or at an unknown time.
+    """
     workload = view.workload(victim.app)
     others = [pod for pod in (outdated(view, workload) if workload is not None else ()) if pod is not victim]
     return tuple(pod for pod in others if pod.ready and (not view.knows(Fact.READY_SINCE) or _is_close(victim, pod)))
@@ -126,9 +134,10 @@ def _is_close(one: Pod, other: Pod) -> bool:
 
 
 def scale_in_victims(view: ClusterView, workload: Workload) -> tuple[Pod, ...]:
-    """The pod that one replica less would delete; one of each, if ReplicaSets of equal size could shrink.
+    """Return the pods that may be deleted when the workload is scaled down by one replica.
 
-    In the middle of a rollout the bigger ReplicaSet shrinks, whichever template it has.
+    During a rollout, the larger ReplicaSet shrinks regardless of its template. If the sizes are equal, each ReplicaSet
+    contributes a candidate.
     """
     sets: dict[tuple[str, str], list[Pod]] = {}
     for pod in view.pods_of(workload.app):
@@ -139,7 +148,7 @@ def scale_in_victims(view: ClusterView, workload: Workload) -> tuple[Pod, ...]:
 
 
 def goes_last(view: ClusterView, workload: Workload, node: str) -> bool:
-    """Whether every other outdated, Ready pod would be deleted before the one on ``node``."""
+    """Check whether every other outdated, Ready pod would be deleted before the pod on ``node``."""
     pods = outdated(view, workload)
     mine = next((pod for pod in pods if pod.node == node), None)
     if mine is None or len(pods) == 1:

@@ -1,5 +1,7 @@
-"""A short record of a run: what it was asked for, by whom, how far it came. It is kept on the cluster's lock and in the
-journal, so that the next operator, on any machine, can go on."""
+"""A short record of a run: its request, its user and its progress.
+
+Records are stored on the cluster's lock and in the journal, so that another operator can resume from any machine.
+"""
 
 from __future__ import annotations
 
@@ -13,21 +15,22 @@ from datetime import UTC, datetime
 from typing import Any
 
 RUNNING, DONE, STOPPED, CONTINUED = "running", "done", "stopped", "continued"
-"""What became of a run. ``stopped``: before its end. ``continued``: a later run has taken over what it left."""
+"""The states of a run. A ``stopped`` run ended early. A ``continued`` run was taken over by a later run."""
 
 LEASE, ANNOTATION = "ovnswap", "ovnswap/runs"
-"""Where a cluster keeps the records."""
+"""The Lease and the annotation that store the records."""
 
 KEPT = 10
-"""Runs that a cluster remembers: an object's annotations may have 256 KiB in all."""
+"""The number of runs stored in the cluster. An object's annotations are limited to 256 KiB in total."""
 
 
 @dataclass(frozen=True, slots=True)
 class RunRecord:
-    """One run. ``node`` and ``spare`` as they are typed, ``step`` like ``14/35 roll pod 2 of 4``; times are UTC.
+    """The record of one run. Times are in UTC.
 
-    ``safe`` says whether the cluster may be left as it is; ``said`` why the run ended; ``members`` are the nodes that
-    had ovn-central before it; ``backups`` the copies of the databases that it made, on ``host``.
+    ``node`` and ``spare`` are the command's arguments. ``step`` has the form ``14/35 roll pod 2 of 4``. ``safe`` is
+    True if the run is at a safe point, and ``said`` is the reason why it ended. ``members`` lists the ovn-central nodes
+    before the run. ``backups`` lists the backup files that it created on ``host``.
     """
 
     run_id: str
@@ -51,31 +54,31 @@ class RunRecord:
     said: str = ""
     backups: tuple[str, ...] = ()
     gone: tuple[str, ...] = ()
-    """Members that a recovery counts as lost for good."""
+    """The members that a recovery treats as permanently lost."""
     from_kubernetes: bool = False
-    """A removal that goes on until Kubernetes has forgotten the node."""
+    """Whether the removal also removes the node from Kubernetes."""
     mend: bool = False
-    """What others had left half done is put right, too."""
+    """Whether the run also fixes inconsistencies left by an incomplete change."""
     back: bool = False
-    """It is the way back of an earlier run, also where that way was cut off and taken up again."""
+    """Whether the run rolls back an earlier run. This includes resuming an interrupted rollback."""
 
     @property
     def subject(self) -> str:
-        """As it is typed: ``replace a --with b``."""
+        """The request in command-line form, such as ``replace a --with b``."""
         return f"{self.verb} {self.node}" + (f" --with {self.spare}" if self.spare else "")
 
     @property
     def words(self) -> str:
-        """For people: ``replace a with b``."""
+        """The request in human-readable form, such as ``replace a with b``."""
         return self.subject.replace(" --with ", " with ")
 
     @property
     def is_open(self) -> bool:
-        """Whether something may be left to do."""
+        """Whether the run may have unfinished work."""
         return self.state in (RUNNING, STOPPED)
 
     def as_dict(self) -> dict[str, Any]:
-        """The fields that are not empty; :func:`from_dict` reads them back."""
+        """Return the non-empty fields, in the form that :func:`from_dict` accepts."""
         return {key: value for key, value in asdict(self).items() if value not in ("", (), 0, False)}
 
 
@@ -84,7 +87,7 @@ _LISTS = ("members", "backups", "gone")
 
 
 def from_dict(data: Mapping[str, Any]) -> RunRecord:
-    """Read a record back; what a later release has added is left out. Raises ValueError or TypeError for no record."""
+    """Load a record, ignoring fields from later releases. Raise ValueError or TypeError if it is invalid."""
     given: dict[str, Any] = {
         key: tuple(value) if key in _LISTS else value for key, value in data.items() if key in _NAMES
     }
@@ -92,12 +95,12 @@ def from_dict(data: Mapping[str, Any]) -> RunRecord:
 
 
 def dump(records: Iterable[RunRecord]) -> str:
-    """The newest :data:`KEPT` as one text."""
+    """Serialize the newest :data:`KEPT` records as JSON."""
     return json.dumps([record.as_dict() for record in [*records][-KEPT:]], ensure_ascii=False, separators=(",", ":"))
 
 
 def load(text: str) -> tuple[RunRecord, ...]:
-    """The reverse of :func:`dump`. Somebody may have edited it: what is no record is left out."""
+    """Parse the output of :func:`dump`. Skip invalid records, because the text may have been edited manually."""
     try:
         items = json.loads(text or "[]")
     except ValueError:
@@ -153,12 +156,12 @@ def put(records: Iterable[RunRecord], new: RunRecord) -> tuple[RunRecord, ...]:
 
 
 def user() -> str:
-    """The name of the user who runs this."""
+    """Return the current user's name, or the UID if the name is unknown."""
     with suppress(KeyError, OSError):
         return getpass.getuser()
     return str(os.getuid())
 
 
 def utc_now() -> str:
-    """The time as RFC 3339 has it, in UTC, to the second."""
+    """Return the current UTC time in RFC 3339 format, with a resolution of one second."""
     return datetime.now(UTC).strftime("%Y-%m-%dT%H:%M:%SZ")

@@ -1,4 +1,4 @@
-"""Describes the cluster that a lab is to make."""
+"""The specification of a lab cluster."""
 
 from __future__ import annotations
 
@@ -12,23 +12,25 @@ FIRST_ADDRESS_OCTET = 3
 
 
 EXAMPLE_VERSIONS = Versions(kubernetes=(1, 20), kube_ovn="v1.13.15", ovs="3.1")
-"""The last Kube-OVN without saved raft headers, on Kubernetes 1.20, with Debian 12's OVS. They never change, as plans,
-seeds and places of faults that name no releases mean them."""
+"""The last Kube-OVN release without saved Raft headers, with Kubernetes 1.20 and the OVS of Debian 12.
+
+Do not change these versions. Plans, seeds and fault injection points that specify no versions depend on them.
+"""
 
 TODAY = Versions(kubernetes=(1, 36), kube_ovn="v1.16.2", ovs="3.5")
-"""What new installations have in December 2026 (docs/facts.md): ``lab``, ``gate`` and ``rehearse`` begin with them."""
+"""The versions of a new installation in December 2026 (docs/facts.md), used by ``lab``, ``gate`` and ``rehearse``."""
 
 
 CHART_V2_VERSION_COMPATIBILITY = "25.03"
 """The default value of OVN_VERSION_COMPATIBILITY in the Helm chart kube-ovn-v2."""
 
 EXTRA_WORKLOADS = ("ovn-ic-controller", "ovs-ovn-dpdk")
-"""Clients of ovn-central that not every installation has."""
+"""Optional clients of ovn-central."""
 
 
 @dataclass(frozen=True, slots=True)
 class DatabaseFile:
-    """A member's database file with which a simulation begins. ``digest`` (SHA-256) shows whether it has changed."""
+    """A member's initial database file for a simulation. ``digest`` (SHA-256) detects changes to the file."""
 
     database: Database
     path: Path
@@ -37,8 +39,10 @@ class DatabaseFile:
 
 @dataclass(frozen=True, slots=True)
 class ServerId:
-    """How the id of the first server of ``database`` on the node at ``address`` begins: hexadecimal digits, in the form
-    of a uuid where there are more than eight."""
+    """The ID prefix of the first server of ``database`` on the node at ``address``.
+
+    ``begins`` consists of hexadecimal digits, with the hyphens of a UUID if there are more than eight.
+    """
 
     database: Database
     address: str
@@ -47,31 +51,34 @@ class ServerId:
 
 @dataclass(frozen=True, slots=True)
 class ClusterSpec:
-    """A Kube-OVN cluster with ``members`` ovn-central nodes and ``spares`` nodes without the label.
+    """A Kube-OVN cluster with ``members`` ovn-central nodes and ``spares`` unlabeled nodes.
 
-    Nodes are called ``kube-ovn-control-plane``, ``kube-ovn-control-plane2``, ...; spares come last.
-    ``election_timer_ms`` is raft's T in cluster milliseconds (Kube-OVN patches it to 5000); a scaled backend shortens
-    it with everything else. ``placement`` is ``selector`` or ``affinity``. ``time_scale`` is real seconds for one
-    cluster second (``ovsdb`` only). ``extra_workloads`` adds ovn-ic-controller and ovs-ovn-dpdk, which also carry
-    OVN_DB_IPS, or the one that it names. Without ``clients``, nothing in the cluster connects to ovn-central
-    (``installMode=controlPlaneOnly`` of the chart).
+    Nodes are named ``kube-ovn-control-plane``, ``kube-ovn-control-plane2`` and so on, with the spares last.
 
-    A twin of somebody's cluster has ``nodes``: (name, address), members first and in the order of NODE_IPS; backends
-    that can't choose addresses use the names only. ``down`` are nodes that have no power from the beginning;
-    ``deleted`` are the nodes among them whose Node object is gone. With ``files`` every member begins with its file, or
-    with a copy of another member's if there is none of its own (``sim`` only). ``ids`` are ids that servers have there,
-    ``clusters`` the ids of the databases' clusters: ``nb`` and the id.
-
-    ``begin`` is what goes wrong before anybody works on it: (fault, node), see :mod:`harness.rehearsal.faults.initial`.
-
-    ``namespace``, ``label`` and ``directory`` are those of the installation: where ovn-central runs, on which nodes,
-    and where they keep the databases. ``chart_v2``: it was installed from Helm's chart kube-ovn-v2, whose workloads
-    choose their pods by other labels. ``mac_prefix`` is what northd has drawn for the installation, "" if that does not
-    matter (``ovsdb`` only).
-
-    ``version_compatibility`` is the value of OVN_VERSION_COMPATIBILITY in ovn-central. If it is not empty, a pod can
-    only start while the leader of nb is in its NODE_IPS. It is independent of ``chart_v2``, because chart v1 also sets
-    the variable after an upgrade.
+    Attributes:
+        election_timer_ms: The Raft election timer in cluster milliseconds. Kube-OVN patches it to 5000. It is subject
+          to the backend's time scale.
+        placement: ``selector`` or ``affinity``.
+        time_scale: Real seconds per cluster second (``ovsdb`` only).
+        extra_workloads: True adds ovn-ic-controller and ovs-ovn-dpdk, which also have OVN_DB_IPS. A tuple adds only the
+          named workloads.
+        clients: If False, no workload connects to ovn-central (``installMode=controlPlaneOnly`` in the chart).
+        nodes: The (name, address) pairs for a simulated copy of a real cluster. Members come first, in the order of
+          NODE_IPS. Backends that cannot choose addresses use only the names.
+        down: The nodes that are powered off from the start.
+        deleted: The nodes in ``down`` whose Node object has been deleted.
+        files: Initial database files (``sim`` only). A member without a file gets a copy of another member's.
+        ids: The server IDs of the real cluster.
+        clusters: The cluster IDs, as pairs of a database name such as ``nb`` and an ID.
+        begin: The (fault, node) pairs to inject before any change. See :mod:`harness.rehearsal.faults.initial`.
+        namespace: The namespace of ovn-central.
+        label: The label by which ovn-central selects its nodes.
+        directory: The database directory on each node.
+        mac_prefix: The prefix that northd generated for the installation, or "" for any (``ovsdb`` only).
+        chart_v2: Whether the Helm chart kube-ovn-v2 was used. Its workloads select their pods by different labels.
+        version_compatibility: The value of OVN_VERSION_COMPATIBILITY in ovn-central. If it is not empty, a pod can only
+          start while the leader of nb is in its NODE_IPS. It is independent of ``chart_v2``, because chart v1 also sets
+          the variable after an upgrade.
     """
 
     members: int = 3
@@ -103,19 +110,19 @@ class ClusterSpec:
         return tuple("kube-ovn-control-plane" + (str(i) if i > 1 else "") for i in range(1, count + 1))
 
     def addresses(self) -> tuple[str, ...]:
-        """Of the nodes, in their order, where a backend can choose them."""
+        """Return the node addresses in node order, for backends that can choose addresses."""
         if self.nodes:
             return tuple(address for _, address in self.nodes)
         return tuple(f"172.18.0.{FIRST_ADDRESS_OCTET + index}" for index in range(self.members + self.spares))
 
     def first_ids(self, address: str) -> dict[str, str]:
-        """How the first ids begin that the node at ``address`` makes: ``nb server``, ``nb cluster``, ..."""
+        """Return the prefixes of the first IDs generated at ``address``, keyed like ``nb server``, ``nb cluster``."""
         found = {f"{one.database} server": one.begins for one in self.ids if one.address == address}
         founds = self.addresses()[:1] == (address,)
         return found | ({f"{name} cluster": known for name, known in self.clusters} if founds else {})
 
     def address(self, node: str) -> str:
-        """Where ``node`` is. Raises ValueError if there is no such node."""
+        """Return the address of ``node``. Raise ValueError if there is no such node."""
         return self.addresses()[self.node_names().index(node)]
 
 

@@ -1,11 +1,12 @@
-"""Which statements about raft servers hold. Each has a speaker and a time, as no two servers are asked at one moment.
+"""Resolve conflicting reports about Raft servers.
 
-A text may have looks of different days; of a real cluster each server answers when it can. The rules:
+Servers are never queried at exactly the same time, so every report has a source and a time. Pasted input may contain
+output from different days, and the servers of a real cluster respond with different delays. The rules are:
 
-- Of two statements of one server the later one counts, and of two leaders of one cluster the one of the higher term.
-- A leader's word about another server counts for more than that server's own older one.
-- Terms tell the order only within one cluster, and not where a server has lost its file: that one begins at term 1.
-- Where the order is not known, the less favourable statement counts.
+- Of two reports from one server, the later one wins. Of two leaders of one cluster, the higher term wins.
+- A leader's report about another server takes precedence over that server's own, older report.
+- Terms order reports only within one cluster, and not if a server lost its file, because it then restarts at term 1.
+- If the order is unknown, the less healthy report wins.
 """
 
 from __future__ import annotations
@@ -22,19 +23,21 @@ from harness.errors import BadInput
 
 LOST = "its leader does not hear from it any more"
 ANEW = "it has just started anew, and leads only itself"
-"""What stands in the report of a server in place of a status that does not hold."""
+"""The error messages that replace an outdated or misleading status in a server's report."""
 
 
 class Moment(NamedTuple):
-    """When something was said: ``at`` in seconds on a clock, or at which ``line`` of a ``text``, which goes on in time;
-    None and "" if that is not known."""
+    """The time of a report, as ``at`` seconds on a clock or as a ``line`` of the chronological input ``text``.
+
+    ``at`` is None and ``text`` is "" if they are unknown.
+    """
 
     at: float | None = None
     text: str = ""
     line: int = 0
 
     def order(self, other: Moment) -> int:
-        """1 if ``other`` is later, -1 if it is earlier, 0 if that is not known."""
+        """Return 1 if ``other`` is later, -1 if it is earlier, or 0 if the order is unknown."""
         if self.at is not None and other.at is not None and self.at != other.at:
             return 1 if other.at > self.at else -1
         if self.text and self.text == other.text and self.line != other.line:
@@ -44,7 +47,7 @@ class Moment(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class Statement:
-    """What a server said of itself and of the others, and when."""
+    """A server's report about itself and its peers, with the time of the report."""
 
     report: Report
     moment: Moment
@@ -55,11 +58,11 @@ class Statement:
 
 
 def settled(statements: Iterable[Statement], node_at: Callable[[str], str | None]) -> tuple[Report, ...]:
-    """One report for each server of which something holds; ``derived`` ones are what others say of it.
+    """Return the authoritative report for each server. ``derived`` reports are inferred from other servers.
 
-    ``statements`` are in the order of their texts. ``node_at`` finds the node of a server's host; None for servers of
-    which only their own word counts. Raises :class:`BadInput` for two statements of one server that name different
-    members, if nothing tells which is newer.
+    ``statements`` must be in input order. ``node_at`` maps a host to its node, and returns None if no report should be
+    inferred for that host. Raise :class:`BadInput` if two reports of one server list different members and their order
+    is unknown.
     """
     newest: dict[tuple[str, str], Statement] = {}
     for one in statements:
@@ -71,8 +74,7 @@ def settled(statements: Iterable[Statement], node_at: Callable[[str], str | None
 
 
 def of_one_look(reports: Iterable[Report], nodes: Iterable[Node]) -> tuple[Report, ...]:
-    """What holds of the servers of a real cluster that were asked together. Each answers when it can, so that nothing
-    tells which answer is the older one."""
+    """Resolve the reports from one poll of a real cluster. Response times vary, so their order counts as unknown."""
     told = [Statement(report, Moment()) for report in reports]
     asked = {one.report.node for one in told}
     return settled(told, {node.address: node.name for node in nodes if node.name in asked}.get)
@@ -82,7 +84,7 @@ def of_one_look(reports: Iterable[Report], nodes: Iterable[Node]) -> tuple[Repor
 
 
 def _newer(before: Statement, after: Statement) -> Statement:
-    """The later one of two statements of one server; the less favourable one if nothing tells."""
+    """Return the later of two statements from one server, or the less healthy one if their order is unknown."""
     if before.report == after.report:
         return after
     if order := _order(before, after):
@@ -91,7 +93,7 @@ def _newer(before: Statement, after: Statement) -> Statement:
         return after
     one, other = before.status, after.status
     if one is not None and other is not None and _members(one) != _members(other):
-        if one.log_end != other.log_end and _in_one_life(one, other):  # each change of members is an entry of the log
+        if one.log_end != other.log_end and _in_one_life(one, other):  # Every membership change adds a log entry.
             return after if other.log_end > one.log_end else before
         raise BadInput(
             f"{after.moment.text}, line {after.moment.line}: the {after.report.database} server at {after.report.node} "
@@ -103,8 +105,10 @@ def _newer(before: Statement, after: Statement) -> Statement:
 
 
 def _favour(statement: Statement) -> tuple[bool, bool, int]:
-    """Sort key: the higher, the healthier the server looks. Of two answers of a server that serves nobody, a status
-    counts as worse than an error, as it says more."""
+    """Return a sort key that is higher for a healthier server.
+
+    If the server is not serving, a status ranks below an error, so that the more informative report is selected.
+    """
     status = statement.status
     serves = status is not None and status.is_member and status.has_leader
     heard = sum(answers_leader(status, entry) for entry in status.servers) if status is not None else 0
@@ -112,8 +116,10 @@ def _favour(statement: Statement) -> tuple[bool, bool, int]:
 
 
 def _order(one: Statement, other: Statement) -> int:
-    """As :meth:`Moment.order`, for what was said. A term tells more than a clock: it never falls, and within one term
-    the time since a server's last election grows."""
+    """Order two statements like :meth:`Moment.order`, but prefer Raft state to timestamps.
+
+    A term never decreases. Within one term, the time since a server's last election increases.
+    """
     before, after = one.status, other.status
     if before is not None and after is not None and _in_one_life(before, after):
         if before.term != after.term:
@@ -125,14 +131,17 @@ def _order(one: Statement, other: Statement) -> int:
 
 
 def _in_one_life(one: MemberStatus, other: MemberStatus) -> bool:
-    """Whether the terms of two statuses can be compared: same cluster, and neither server has lost its file."""
+    """Check whether the terms of two statuses are comparable: the cluster is the same and neither lost its file."""
     same = one.cluster_id is not None and one.cluster_id == other.cluster_id
     return same and not _began_anew(one, [other]) and not _began_anew(other, [one])
 
 
 def _began_anew(status: MemberStatus, others: Sequence[MemberStatus]) -> bool:
-    """Whether a server leads only itself, though the log of its cluster is longer and has more members: it has lost its
-    file, and has not heard from the others yet (kubeovn/kube-ovn#7138)."""
+    """Check whether a server leads a single-member configuration although its cluster has more members.
+
+    If another server also has a longer log, this server has lost its file and has not yet been contacted by its peers
+    (kubeovn/kube-ovn#7138).
+    """
     return (
         status.is_leader
         and len(status.servers) == 1
@@ -143,15 +152,14 @@ def _began_anew(status: MemberStatus, others: Sequence[MemberStatus]) -> bool:
     )
 
 
-# -- what others say of it -------------------------------------------------------------------------------------------
+# -- reports from other servers --------------------------------------------------------------------------------------
 
 Word = tuple[ServerEntry, MemberStatus | None]
-"""What a server says of another one in its configuration: the status that this one would most likely print; None if it
-does not answer."""
+"""A peer's configuration entry and its inferred status. The status is None if the peer is unresponsive."""
 
 
 def _held(own: Mapping[str, Statement], node_at: Callable[[str], str | None]) -> Mapping[str, Statement]:
-    """What holds of each server of one database, by node; ``own`` is what each one said itself."""
+    """Return the authoritative statement for each node in one database. ``own`` has the servers' own statements."""
     statuses = [one.status for one in own.values() if one.status is not None]
     held = {
         node: _without_status(one, f"{ANEW} (term {one.status.term})")
@@ -161,7 +169,8 @@ def _held(own: Mapping[str, Statement], node_at: Callable[[str], str | None]) ->
     }
     clusters = dict.fromkeys(status.cluster_id for status in statuses)
     witnesses = [one for cluster in clusters if (one := _witness(held.values(), cluster)) is not None]
-    for witness in sorted(witnesses, key=cmp_to_key(_order)):  # the latest one first
+    # Process the most recent witness first.
+    for witness in sorted(witnesses, key=cmp_to_key(_order)):
         words: dict[str, list[Word]] = {}
         for word in _said_of_others(witness):
             if (node := node_at(host_of(word[0].address))) is not None:
@@ -172,8 +181,10 @@ def _held(own: Mapping[str, Statement], node_at: Callable[[str], str | None]) ->
 
 
 def _witness(held: Iterable[Statement], cluster: str | None) -> Statement | None:
-    """The server whose word about the others counts: the leader; one that follows it, if the leader was not asked, or
-    not since the members have changed."""
+    """Return the statement that is authoritative about the other servers of ``cluster``.
+
+    This is the leader's. A follower's is used if the leader was not queried, or not since the membership changed.
+    """
     told = [(one.status, one) for one in held if one.status is not None and one.status.cluster_id == cluster]
     able = [(status, one) for status, one in told if status.has_leader and status.is_member]
     if not able:
@@ -192,8 +203,10 @@ def _members(status: MemberStatus) -> set[str]:
 
 
 def _said_of_others(witness: Statement) -> Iterator[Word]:
-    """A leader knows of every other server whether it answers; a follower knows the leader, and to which servers it has
-    a connection."""
+    """Yield the peer statuses that can be inferred from ``witness``.
+
+    A leader knows whether each peer responds. A follower only knows the leader and the peers that it is connected to.
+    """
     status = witness.status
     assert status is not None
     up = {connection.nickname for connection in status.connections if connection.connected}
@@ -207,16 +220,15 @@ def _said_of_others(witness: Statement) -> Iterator[Word]:
 
 
 def _judged(node: str, own: Statement | None, witness: Statement, said: Sequence[Word]) -> Statement | None:
-    """What holds of the server on ``node``: its ``own`` statement, or what the ``witness`` has ``said`` of the servers
-    at its address."""
+    """Choose between the ``own`` statement of the server on ``node`` and the ``witness``'s reports in ``said``."""
     before = own.status if own is not None else None
     mine = [word for word in said if before is None or before.server_id.startswith(word[0].sid4)]
     heard = next((status for _, status in mine or said if status is not None), None)
     order = _order(own, witness) if own is not None else 1
     if own is not None and before is None and witness.status is not None and not witness.status.is_leader:
-        return own  # a follower names its leader until the next election, whether that runs or not
+        return own  # A follower reports its leader until the next election, even if that leader is down.
     if heard is not None and order > 0 and not _agree(before, heard):
-        storage = before.storage if before is not None else None  # only the server itself can tell it
+        storage = before.storage if before is not None else None  # Only the server itself reports its storage status.
         report = Report(node, witness.report.database, replace(heard, storage=storage), derived=True)
         return Statement(report, witness.moment)
     if own is None or before is None or heard is not None or not mine or order < 0:
@@ -225,7 +237,7 @@ def _judged(node: str, own: Statement | None, witness: Statement, said: Sequence
 
 
 def _agree(own: MemberStatus | None, likely: MemberStatus) -> bool:
-    """Whether a server says of itself what another one says of it."""
+    """Check whether a server's own status is consistent with the status inferred from a peer."""
     if own is None:
         return False
     same = (own.term, own.leader, _members(own)) == (likely.term, likely.leader, _members(likely))
@@ -233,8 +245,11 @@ def _agree(own: MemberStatus | None, likely: MemberStatus) -> bool:
 
 
 def _is_lost(status: MemberStatus, leader: MemberStatus | None) -> bool:
-    """Whether a server that its ``leader`` does not hear from has fallen silent since it gave its ``status``. A leader
-    that hears from no majority may be cut off itself, and does not count where that server says the same of it."""
+    """Check whether a server that no longer responds to its ``leader`` became unresponsive after giving ``status``.
+
+    A leader without responses from a majority may itself be partitioned. Its report is ignored if the server also
+    reports that it has not heard from that leader.
+    """
     if leader is None or not leader.is_leader or not (status.is_member and status.has_leader):
         return False
     said = next((entry.last_msg_ms for entry in status.servers if entry.nickname == leader.nickname), None)
@@ -243,7 +258,7 @@ def _is_lost(status: MemberStatus, leader: MemberStatus | None) -> bool:
 
 
 def _is_over(one: Statement, witness: Statement) -> bool:
-    """Whether a statement is of a time before that of the ``witness``, in which the server led, or was a member."""
+    """Check whether a statement predates the ``witness`` and claims a leadership or membership that has ended."""
     status, now = one.status, witness.status
     assert now is not None
     if status is None or status.cluster_id != now.cluster_id or _order(one, witness) <= 0:
@@ -253,21 +268,23 @@ def _is_over(one: Statement, witness: Statement) -> bool:
 
 
 def _without_status(own: Statement, why: str) -> Statement:
-    """A server's statement that does not hold; damaged storage does not mend itself."""
+    """Replace the statement's status with the error ``why``. Keep a storage error instead, because it persists."""
     storage = own.status.storage if own.status is not None else None
     error = why if storage in (None, "ok") else f"status: {storage}"
     return replace(own, report=replace(own.report, status=None, error=error))
 
 
 def answers_leader(leader: MemberStatus, entry: ServerEntry) -> bool:
-    """Whether the server of ``entry`` answers its leader, judged by the leader's status.
+    """Check whether the leader's status shows that the server of ``entry`` is responsive.
 
-    A leader sends heartbeats to all servers at once, three in an election timer, and each is answered (raft_run() and
-    raft_send_heartbeats() of ovsdb/raft.c). A server is silent if it has missed two that others have answered, or any
-    three. Before OVS 2.15 the status has no times, so the connection and the position of the server's log are used.
+    A leader sends heartbeats to all servers simultaneously, three times per election timer, and each server replies
+    (raft_run() and raft_send_heartbeats() in ovsdb/raft.c). A server is unresponsive if it has missed any three
+    heartbeats, or two that other servers replied to. Before OVS 2.15 the status has no times, so this uses the
+    connection state and the server's log position.
     """
     linked = {item.nickname for item in leader.connections if item.connected}
-    if linked.isdisjoint((entry.nickname, "0000")):  # a connection that was made before joining keeps no name
+    # A connection that was opened before the server joined remains unnamed.
+    if linked.isdisjoint((entry.nickname, "0000")):
         return False
     if leader.disconnections is None:
         return entry.nickname in linked and leader.log_end - 1 - (entry.match_index or 0) <= health.LAG
@@ -278,9 +295,8 @@ def answers_leader(leader: MemberStatus, entry: ServerEntry) -> bool:
 
 
 def _likely(witness: MemberStatus, entry: ServerEntry, leader: str) -> MemberStatus:
-    """The status that the server of ``entry`` would most likely print while ``leader`` leads. Its ``server_id`` has
-    only the four known digits."""
-    leads = entry.nickname == leader and not witness.is_leader  # two servers may have the same four digits
+    """Infer the status of the server of ``entry`` under ``leader``. Its ``server_id`` has only four digits."""
+    leads = entry.nickname == leader and not witness.is_leader  # Two servers may have the same four-digit ID.
     return MemberStatus(
         nickname=entry.nickname,
         database=witness.database,

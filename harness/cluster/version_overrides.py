@@ -1,4 +1,4 @@
-"""Applies the releases that the user specified."""
+"""Apply the versions that the user specified."""
 
 from __future__ import annotations
 

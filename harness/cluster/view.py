@@ -1,7 +1,7 @@
-"""One instant of a cluster, as frozen values.
+"""Immutable types that describe a cluster at one point in time.
 
-A view is somebody's view: raft status is what one server says of itself, so a :class:`ClusterView` holds one report
-for every server that was asked and never a merged "truth". Helpers that do combine reports say so in their names.
+A Raft status reflects only one server's knowledge. A :class:`ClusterView` therefore keeps a separate report for every
+queried server and does not merge them. Helpers that combine reports indicate this in their names.
 """
 
 from __future__ import annotations
@@ -16,22 +16,22 @@ from harness.cluster.file_problem import FileProblem, FileState
 from harness.cluster.workload_settings import WorkloadSettings
 
 CENTRAL = "ovn-central"
-"""The Deployment of the databases, its container, and the value of its pods' label app."""
+"""The name of the database Deployment and its container, and the value of its pods' ``app`` label."""
 AGENTS = "app in (ovs,ovs-dpdk)"
-"""The selector of all pods in which an ovn-controller runs: of ovs-ovn, and of ovs-ovn-dpdk."""
+"""The label selector for all pods that run ovn-controller: those of ovs-ovn and ovs-ovn-dpdk."""
 
 
 class Database(Enum):
     """One of OVN's two clustered databases.
 
-    ``schema`` is the OVSDB name, ``raft_port`` and ``client_port`` the TCP ports of Kube-OVN,
-    ``file`` and ``header`` the names below ``/etc/ovn`` (``/etc/origin/ovn`` on the node).
+    ``schema`` is the OVSDB name. ``raft_port`` and ``client_port`` are Kube-OVN's TCP ports. ``file`` and ``header``
+    are file names in ``/etc/ovn``, which is ``/etc/origin/ovn`` on the node.
     """
 
     NB = "nb"
     SB = "sb"
 
-    __hash__ = object.__hash__  # Enum's own hash goes through the name, in Python; databases are keys everywhere
+    __hash__ = object.__hash__  # Databases are frequent keys, and Enum's hash is slower because it is Python code.
 
     @property
     def schema(self) -> str:
@@ -55,7 +55,7 @@ class Database(Enum):
 
     @property
     def standalone(self) -> str:
-        """Where Kube-OVN's documentation puts a copy without raft."""
+        """The name that the Kube-OVN documentation uses for a standalone copy."""
         return f"ovn{self.value}_db_standalone.db"
 
     @property
@@ -70,7 +70,7 @@ DATABASES = (Database.NB, Database.SB)
 
 
 class Fact(Enum):
-    """Something that a plan depends on and that pasted text may not tell; the value is its name in messages."""
+    """Information that plans depend on but that pasted input may lack. The value is its description in messages."""
 
     KUBERNETES = "the Kubernetes release"
     KUBE_OVN = "the Kube-OVN release"
@@ -87,10 +87,10 @@ class Fact(Enum):
 
 
 class ServerEntry(NamedTuple):
-    """One line below ``Servers:`` of ``cluster/status``.
+    """One line of the ``Servers:`` section of ``cluster/status``.
 
-    ``sid4`` is what the line shows: four hex digits of the server id. ``phase`` is the text within ``(adding: ...)``
-    or ``(removing)`` as printed, or None for a stable server.
+    ``sid4`` is the first four hex digits of the server ID. ``phase`` is the text inside the parentheses of ``(adding:
+    ...)`` or ``(removing)``, or None for a stable server.
     """
 
     nickname: str
@@ -105,7 +105,7 @@ class ServerEntry(NamedTuple):
 
 
 class PendingServer(NamedTuple):
-    """An ``Adding server`` or ``Removing server`` line, printed by a leader only. ``phase`` as printed."""
+    """An ``Adding server`` or ``Removing server`` line, which only a leader prints. ``phase`` is unparsed."""
 
     nickname: str
     sid4: str
@@ -114,7 +114,7 @@ class PendingServer(NamedTuple):
 
 
 class PeerConnection(NamedTuple):
-    """One item of ``Connections:``; ``nickname`` is ``0000`` while the peer's sid is not known."""
+    """One item of ``Connections:``. ``nickname`` is ``0000`` while the peer's server ID is unknown."""
 
     nickname: str
     outgoing: bool
@@ -123,11 +123,11 @@ class PeerConnection(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class MemberStatus:
-    """What one server prints for ``cluster/status`` (ovsdb/raft.c). Times in ms, indexes as raft counts them.
+    """The parsed ``cluster/status`` of one server (ovsdb/raft.c). Times are in ms, and indexes are Raft log indexes.
 
-    ``cluster_id`` is None while "not yet known". ``leader`` and ``vote`` are ``self``, ``unknown`` or a nickname.
-    ``log_end`` is exclusive. ``disconnections`` is None before OVS 2.15, which prints no ``last msg`` either.
-    ``storage`` is the text after ``status:`` that ``kubectl ko`` appends, or None.
+    ``cluster_id`` is None while it is "not yet known". ``leader`` and ``vote`` are ``self``, ``unknown`` or a nickname.
+    ``log_end`` is exclusive. ``disconnections`` is None before OVS 2.15, which also omits ``last msg``. ``storage`` is
+    the text after the ``status:`` that ``kubectl ko`` appends, or None.
     """
 
     nickname: str
@@ -159,7 +159,7 @@ class MemberStatus:
 
     @property
     def is_member(self) -> bool:
-        """Says "cluster member": not proof of being in the configuration (ovsdb/raft.c)."""
+        """Whether the server reports "cluster member". It may still be absent from the configuration (ovsdb/raft.c)."""
         return self.status == "cluster member"
 
     @property
@@ -172,15 +172,15 @@ class MemberStatus:
 
     @property
     def change_pending(self) -> bool:
-        """A membership change is queued or not committed yet, as far as this server knows."""
+        """Whether this server knows of a membership change that is queued or uncommitted."""
         return bool(self.adding or self.removing) or any(s.phase for s in self.servers)
 
     @property
     def own_term_committed(self) -> bool:
         """Whether a leader has committed the first entry of its own term.
 
-        Its ``next_index`` for itself stays at the log's end as it was when it was elected, which is where it put that
-        entry (ovsdb/raft.c); without the number, only a log with nothing uncommitted tells.
+        The leader's ``next_index`` for itself stays at the log end at the time of its election, which is the index of
+        that entry (ovsdb/raft.c). If that number is missing, require that no entry is uncommitted.
         """
         first = next((s.next_index for s in self.servers if s.is_self), None)
         if first is None:
@@ -188,24 +188,24 @@ class MemberStatus:
         return self.log_end - 1 - self.uncommitted >= first
 
     def hears(self, entry: ServerEntry) -> bool:
-        """Whether a message came from that server within two election timers: then it takes part."""
+        """Check whether the server of ``entry`` is active: it has sent a message within two election timers."""
         return entry.last_msg_ms is not None and entry.last_msg_ms < 2 * self.election_timer
 
     def entry_at(self, address: str) -> tuple[ServerEntry, ...]:
-        """Every configured server with the host of ``address`` (or exactly that address); more than one is legal."""
+        """Return the configured servers with this address or on the same host. OVSDB allows more than one."""
         host = host_of(address)
         return tuple(s for s in self.servers if s.address == address or host_of(s.address) == host)
 
 
 @dataclass(frozen=True, slots=True)
 class Report:
-    """The answer of ``database``'s server on ``node``: a status, or the error it gave (``unknown cluster``, ...).
+    """The response of ``database``'s server on ``node``: a status, or an error such as ``unknown cluster``.
 
-    ``derived``: this server was not asked; its status follows from what its leader says. A leader that was not asked,
-    but that another server follows, is ``derived`` too; its servers' lines have no indexes then.
+    ``derived`` means that the status was inferred from the leader's report instead of being queried. A leader that is
+    only known from a follower's report is also ``derived``, and its server entries have no indexes.
 
-    ``query_failed``: the query did not reach the server, for example because exec was refused. The server's state is
-    unknown, and ``error`` comes from Kubernetes or the network.
+    ``query_failed`` means that the query did not reach the server, for example because exec was refused. The server's
+    state is unknown, and ``error`` comes from Kubernetes or the network.
     """
 
     node: str
@@ -230,13 +230,16 @@ class Node:
 
 @dataclass(frozen=True, slots=True)
 class Pod:
-    """A pod object. ``ready_since`` is seconds on the executor's clock (the Ready condition's lastTransitionTime).
+    """A Kubernetes pod. Times are seconds on the executor's clock.
 
-    ``created`` is when the object was made, on the same clock, None if nobody says.
-    ``template`` names the ReplicaSet (pod-template-hash); ``env`` is the environment its container was created with.
-    ``node`` is None while Pending. ``reason`` is why it does not run, as kubectl's STATUS column has it
-    (``CrashLoopBackOff``), "" if nobody says. ``behind``: it lacks a change that somebody else has made to its
-    workload's template while we held the rollout.
+    Attributes:
+        node: The pod's node, or None if it is not scheduled yet.
+        ready_since: The lastTransitionTime of the Ready condition.
+        template: The pod-template-hash, which identifies the ReplicaSet.
+        env: The environment with which the container was created.
+        reason: The STATUS that kubectl shows if the pod is not running (``CrashLoopBackOff``), or "" if unknown.
+        created: The creation time, or None if unknown.
+        behind: Whether the pod lacks a template change that another client made while ovnswap paused the rollout.
     """
 
     name: str
@@ -258,24 +261,30 @@ class Pod:
 
     @property
     def active(self) -> bool:
-        """Whether it counts as a replica. A Failed object, which stays when the kubelet of an unlabelled node restarts,
-        does not."""
+        """Whether the pod counts as a replica.
+
+        A Failed pod does not. Such a pod remains after the kubelet restarts on a node that has lost the label.
+        """
         return not self.terminating and self.phase not in ("Failed", "Succeeded")
 
 
 @dataclass(frozen=True, slots=True)
 class Workload:
-    """A Deployment, DaemonSet or StatefulSet. Counts as in its ``status``; ``template`` is the wanted template hash.
+    """A Deployment, DaemonSet or StatefulSet. The pod counts come from its ``status``.
 
-    ``max_surge`` and ``max_unavailable`` are resolved to whole pods; ``strategy`` is RollingUpdate or OnDelete.
-    ``managed_by`` is what writes its object: ``Helm``, ``Argo CD``, ``Flux``; "" if nothing says so.
-    ``placing`` is what its pods ask of a node: nodeSelector, affinity and tolerations, as far as its object is known.
-    ``unsupported`` is (what it shows that the procedures are not made for, why, what to do), () as a rule; a fourth
-    entry is the finding's id, if it is not unsupported-mode.
-    ``saved`` holds the previous values of fields that a run has overridden (:mod:`harness.cluster.saved_fields`).
-    ``settings`` is None if the input does not contain the workload's object.
-    ``sets_version_compatibility`` is whether OVN_VERSION_COMPATIBILITY has a value, or None if the input does not show
-    it (see :mod:`harness.cluster.nb_leader`).
+    Attributes:
+        template: The desired template hash.
+        strategy: RollingUpdate or OnDelete.
+        max_surge: The maxSurge setting as a number of pods.
+        max_unavailable: The maxUnavailable setting as a number of pods.
+        managed_by: The tool that manages the object, such as ``Helm``, ``Argo CD`` or ``Flux``, or "" if unknown.
+        placing: The nodeSelector, affinity and tolerations of the pod template, if known.
+        unsupported: (problem, cause, fix) if the procedures do not support the workload's setup, or else (). An
+          optional fourth item is the finding ID, which defaults to unsupported-mode.
+        saved: The previous values of fields that a run has overridden (:mod:`harness.cluster.saved_fields`).
+        settings: None if the input does not contain the workload's object.
+        sets_version_compatibility: Whether OVN_VERSION_COMPATIBILITY has a value, or None if the input does not show it
+          (see :mod:`harness.cluster.nb_leader`).
     """
 
     kind: str
@@ -308,7 +317,7 @@ class Workload:
 
 @dataclass(frozen=True, slots=True)
 class RolloutStatus:
-    """``kubectl rollout status`` at one instant: finished or not, and the line that kubectl would print."""
+    """The current result of ``kubectl rollout status``: whether the rollout is complete, and kubectl's message."""
 
     done: bool
     message: str
@@ -316,12 +325,14 @@ class RolloutStatus:
 
 @dataclass(frozen=True, slots=True)
 class DatabaseCopy:
-    """A copy of a clustered database: term and index of its last entry, and the highest index that it knows to be
-    committed. ``server_id`` is whose copy it is, ``members`` are the servers of its configuration (id, host); ids by
-    their first four digits. ``written`` is when its last entry was made (UTC; "" if it does not say).
+    """A copy of a clustered database.
 
-    ``name`` is the file's, on ``node``. The copy of a running server whose file nobody has read has no name. Its last
-    entry may be of any term up to ``term``. A backup is on no node: its name is ``HOST:PATH``.
+    ``term`` and ``index`` identify its last entry, and ``commit`` is the highest index that it knows to be committed.
+    ``server_id`` is the server that owns it, and ``members`` is its configuration as (ID, host) pairs. Server IDs are
+    abbreviated to four digits. ``written`` is the UTC time of the last entry, or "" if unknown.
+
+    ``name`` is the file name on ``node``. It is empty if the copy is only known from a running server's status. In that
+    case, the last entry may belong to any term up to ``term``. A backup has no node, and its name is ``HOST:PATH``.
     """
 
     database: Database
@@ -337,14 +348,14 @@ class DatabaseCopy:
 
     @property
     def is_kept(self) -> bool:
-        """Whether no server starts from it: the file has another name than the database's."""
+        """Whether the file has been renamed, so that no server starts from it."""
         return self.name not in ("", self.database.file)
 
     def covers(self, other: DatabaseCopy) -> bool:
-        """Whether nothing that was ever acknowledged is in the ``other`` copy alone, as far as that is certain.
+        """Check whether this copy is certain to contain every acknowledged write in ``other``.
 
-        Copies are compared like candidates in an election: by the last entry's term, then its index (Raft 5.4.1). What
-        is known to be committed comes first: it is in every copy that goes further and counts.
+        Copies are compared like election candidates: by the term of the last entry, then by its index (Raft 5.4.1).
+        Commit indexes are checked first, because every eligible copy with a longer log contains the committed entries.
         """
         lowest = self.term if self.name else 0
         if self.commit >= other.index:
@@ -374,30 +385,33 @@ class NodeFiles:
 
     @property
     def databases(self) -> tuple[str, ...]:
-        """Names of clustered database files and saved raft headers: what must be gone before a node joins anew."""
+        """The names of the database files and saved Raft headers. They must be removed before the node rejoins."""
         stale = {db.file for db in DATABASES} | {db.header for db in DATABASES}
         return tuple(name for name in self.names or () if name in stale)
 
 
 @dataclass(frozen=True, slots=True)
 class Versions:
-    """What runs: Kubernetes (major, minor), the Kube-OVN release ("" if unknown), the OVS release of ovsdb-server."""
+    """The versions of Kubernetes (major, minor), Kube-OVN ("" if unknown) and ovsdb-server's OVS."""
 
     kubernetes: tuple[int, int] = (1, 20)
     kube_ovn: str = ""
     ovs: str = ""
 
     def options(self, *, ovs: bool = True) -> dict[str, str]:
-        """The options of a command that name them. ``ovs``: the simulator's too; real servers are what is installed."""
+        """Return the command-line options that select these versions.
+
+        ``ovs`` includes ``--ovs``, which only applies to the simulator. Real servers use the installed version.
+        """
         found = {"--kubernetes": ".".join(map(str, self.kubernetes)), "--kube-ovn": self.kube_ovn}
         return found | ({"--ovs": self.ovs} if ovs else {})
 
 
 class Remark(NamedTuple):
-    """A line of the texts that a cluster was read from, and that lowers what they are worth.
+    """An input line that makes the input less reliable.
 
-    ``place`` is where it stands. ``outdated`` are the parts of the cluster that it may have changed since they were
-    looked at (``nb``, ``sb``, ``the pods``, ``the nodes``); none for a line that is not understood.
+    ``place`` is the line's location. ``outdated`` lists the parts of the cluster that the line may have changed after
+    they were inspected (``nb``, ``sb``, ``the pods``, ``the nodes``). It is empty for an unrecognized line.
     """
 
     place: str
@@ -407,10 +421,10 @@ class Remark(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class ClusterView:
-    """One look at a cluster. ``at`` is seconds on the executor's clock; ``reports`` has one for each (database, asked
-    node).
+    """The state of a cluster at one poll.
 
-    ``unknown`` lists what the source did not tell: the fields in question have usual values then, which prove nothing.
+    ``at`` is seconds on the executor's clock. ``reports`` has one item for each database and queried node. ``unknown``
+    lists the facts that the source did not provide. The corresponding fields hold defaults, which are not evidence.
     """
 
     at: float
@@ -425,7 +439,7 @@ class ClusterView:
     unknown: frozenset[Fact] = frozenset()
     remarks: tuple[Remark, ...] = ()
     backups: tuple[DatabaseCopy, ...] = ()
-    """What the runs on record have copied out, the newest first."""
+    """The backups that recorded runs have created, newest first."""
     _answered: dict[Database, tuple[tuple[str, MemberStatus], ...]] = field(
         default_factory=dict, init=False, repr=False, compare=False
     )
@@ -434,10 +448,10 @@ class ClusterView:
     )
     _named: dict[str, Node] = field(default_factory=dict, init=False, repr=False, compare=False)
     _clusters: dict[Database, str | None] = field(default_factory=dict, init=False, repr=False, compare=False)
-    """Cached, as it is asked for often."""
+    """Caches for frequently called methods."""
 
     def knows(self, fact: Fact) -> bool:
-        """Whether somebody has told ``fact``, or the cluster itself was asked."""
+        """Check whether ``fact`` was provided in the input or queried from the cluster."""
         return fact not in self.unknown
 
     def node(self, name: str) -> Node | None:
@@ -446,17 +460,17 @@ class ClusterView:
         return self._named.get(name)
 
     def node_at(self, address: str) -> Node | None:
-        """The node whose IP is the host of ``address``."""
+        """Return the node whose IP is the host of ``address``, or None."""
         host = host_of(address)
         return next((node for node in self.nodes if node.address == host), None)
 
     def name_at(self, address: str) -> str:
-        """The name of :meth:`node_at`, or the host of ``address`` where no node has it."""
+        """Return the name of the node at ``address``, or the host if no node has that address."""
         node = self.node_at(address)
         return node.name if node is not None else host_of(address)
 
     def labelled(self) -> tuple[Node, ...]:
-        """Nodes that carry the ovn-central label."""
+        """Return the nodes that have the ovn-central label."""
         key, value = self.label
         return tuple(node for node in self.nodes if node.labels.get(key) == value)
 
@@ -465,7 +479,7 @@ class ClusterView:
 
     @property
     def node_ips(self) -> tuple[str, ...]:
-        """Addresses in ovn-central's NODE_IPS, in its order."""
+        """The addresses in ovn-central's NODE_IPS, in their original order."""
         central = self.workload("ovn-central")
         return split_list(central.env.get("NODE_IPS", "")) if central is not None else ()
 
@@ -473,7 +487,7 @@ class ClusterView:
         return tuple(pod for pod in self.pods if pod.app == app)
 
     def central_pod(self, node: str) -> Pod | None:
-        """The ovn-central pod bound to ``node``; a terminating one comes last, a Failed object not at all."""
+        """Return the ovn-central pod on ``node``. Prefer an active pod to a terminating one, and ignore Failed pods."""
         here = [pod for pod in self.pods_of("ovn-central") if pod.node == node and (pod.active or pod.terminating)]
         return min(here, key=lambda pod: pod.terminating, default=None)
 
@@ -481,7 +495,7 @@ class ClusterView:
         return next((r for r in self.reports if r.database is database and r.node == node), None)
 
     def statuses(self, database: Database) -> Iterator[tuple[str, MemberStatus]]:
-        """(node, status) of every server of ``database`` that answered."""
+        """Iterate over the (node, status) of every server of ``database`` that responded."""
         found = self._answered.get(database)
         if found is None:
             told = [(report.node, report.status) for report in self.reports if report.database is database]
@@ -489,7 +503,7 @@ class ClusterView:
         return iter(found)
 
     def leaders(self, database: Database) -> tuple[tuple[str, MemberStatus], ...]:
-        """Every server that calls itself leader: after a partition there may be two (ovsdb/raft.c)."""
+        """Return every server that reports itself as leader. A partition can cause several (ovsdb/raft.c)."""
         found = self._leaders.get(database)
         if found is None:
             told = self.statuses(database)
@@ -497,10 +511,12 @@ class ClusterView:
         return found
 
     def leader(self, database: Database) -> tuple[str, MemberStatus] | None:
-        """The self-declared leader of the highest term in :meth:`cluster_id`, or None. Of two in one term it is the one
-        that has committed more, or else has the longer log."""
+        """Return the (node, status) of the leader with the highest term in :meth:`cluster_id`, or None.
+
+        Within one term, prefer the higher commit index, then the longer log.
+        """
         found = self.leaders(database)
-        if len(found) == 1 and found[0][1].cluster_id == self.cluster_id(database):  # as nearly always
+        if len(found) == 1 and found[0][1].cluster_id == self.cluster_id(database):  # Fast path for the common case.
             return found[0]
         if found:
             cluster = self.cluster_id(database)
@@ -510,17 +526,19 @@ class ClusterView:
         return max(found, key=lambda one: (one[1].term, one[1].log_end - one[1].uncommitted, one[1].log_end))
 
     def leader_is_derived(self, database: Database) -> bool:
-        """Whether the leader was not asked and is known only from what another server says. Then nothing is known of
-        the other members, as they don't talk to each other."""
+        """Check whether the leader is only known from a follower's report.
+
+        The state of the other members is then unknown, because followers do not exchange messages.
+        """
         pair = self.leader(database)
         report = self.report(database, pair[0]) if pair is not None else None
         return report is not None and report.derived
 
     def cluster_id(self, database: Database) -> str | None:
-        """The id of the cluster that counts; None where no server knows one.
+        """Return the authoritative cluster ID, or None if no server reports one.
 
-        There are two where a server that lost its files has founded one of its own. The cluster is then the one with
-        more members that take part: members that answer, and members that their leader hears.
+        There are two IDs if a server lost its files and bootstrapped a new cluster. The cluster with more active
+        members wins. A member is active if it responds, or if its leader has recently heard from it.
         """
         if database not in self._clusters:
             self._clusters[database] = self._find_cluster(database)

@@ -15,7 +15,7 @@ class WorkloadSettings:
 
     max_surge: str
     max_unavailable: str
-    """As written in a Deployment's strategy. The number of pods that a percentage means changes with the replicas."""
+    """The unresolved values from a Deployment's strategy, because a percentage depends on the replica count."""
     progress_deadline: int | None
     has_readiness_probe: bool | None
     has_one_pod_per_node: bool | None

@@ -26,23 +26,23 @@ from harness.invariants.run_context import RunContext
 from harness.invariants.validity import META
 
 World = RunContext
-"""Its first name, which released programs use."""
+"""The original name of :class:`RunContext`, kept for compatibility."""
 
 CATALOGUE = (*RAFT, *PROCEDURE, *LIVENESS, *META)
-"""Every property, in the order of the ids."""
+"""All properties, ordered by ID within each group."""
 
 END_STATE: tuple[type[Property], ...] = (
     *(OneClusterId, SameMembers, Converged, QuorumMargin, NoLostWrite, AddressAgreement, FilesAfterRemoval),
     *(RolloutRestored, PhasesEnd),
 )
-"""The oracle of a finished procedure, by its end alone."""
+"""The properties that a completed procedure must satisfy and that need only the end state."""
 
 SAFETY: tuple[type[Property], ...] = (OneClusterId, NoLostWrite)
-"""What must hold however a run ended, by its end alone."""
+"""The properties that every run must satisfy, even an incomplete one, and that need only the end state."""
 
 
 def violations(end: EndState, properties: Iterable[type[Property]] = END_STATE) -> list[Violation]:
-    """What ``end`` alone shows to be broken."""
+    """Return the violations that can be detected from ``end`` alone."""
     return Monitor(tuple(properties)).at_end(end)
 
 

@@ -1,4 +1,4 @@
-"""What an operator does, and how an attempt ends, as values."""
+"""Types that describe an operator's mutations and the end of an attempt."""
 
 from __future__ import annotations
 
@@ -11,12 +11,11 @@ CHANGES = (
     *("delete_pod", "delete_pods", "remove_directory", "set_aside", "found_cluster", "restore", "reset_agents"),
     *("remove_chassis", "cordon", "delete_node", "stop_machine", "convert_file", "use_converted", "restart_rollout"),
 )
-"""The changes (methods of :class:`harness.executor.Executor`) that properties know. No other can be made while they
-judge."""
+"""The mutating executor methods that the properties support. A monitored session rejects all others."""
 
 
 OPERATOR = "operator"
-"""The actor that follows the judged procedure. Second operators and automation have other names."""
+"""The actor that runs the procedure under test. Other operators and automation have different names."""
 
 AUTOMATION = "automation"
 """The actor that represents another controller, which kicks members independently of the procedure."""
@@ -24,8 +23,11 @@ AUTOMATION = "automation"
 
 @dataclass(frozen=True, slots=True)
 class Act:
-    """A change that ``actor`` is about to make, with the real state of the cluster in ``view``. ``what`` is the
-    executor's method, ``arguments`` its arguments in order."""
+    """A mutation that ``actor`` is about to apply.
+
+    ``what`` is the executor method, and ``arguments`` are its arguments in order. ``view`` is the cluster's actual
+    state.
+    """
 
     at: float
     actor: str
@@ -35,7 +37,7 @@ class Act:
 
     @property
     def own(self) -> bool:
-        """Whether the judged procedure makes this change."""
+        """Whether the mutation belongs to the procedure under test."""
         return self.actor == OPERATOR
 
     @property
@@ -44,17 +46,20 @@ class Act:
 
     def __str__(self) -> str:
         each = [", ".join(map(str, one)) if isinstance(one, tuple) else str(one) for one in self.arguments]
-        if self.what == "remove_directory" and "".join(each[1:]):  # not all of it
+        if self.what == "remove_directory" and "".join(each[1:]):  # Only some of the files are removed.
             return f"remove {each[1]} on {each[0]}"
-        words = " ".join(each).replace(" None", "-")  # as kubectl label has it
+        words = " ".join(each).replace(" None", "-")  # This is kubectl's syntax for removing a label.
         return f"{self.what.replace('_', ' ')} {words}".strip()
 
 
 @dataclass(frozen=True, slots=True)
 class Ending:
-    """The end of one attempt: ``how`` is done, refused, stopped or died, ``reason`` says why; ``acts`` is the number of
-    changes; ``view`` is the cluster now. ``leaves`` and ``comes`` are the addresses that the procedure removes and adds
-    ("" for none)."""
+    """The end of one attempt.
+
+    ``how`` is done, refused, stopped or died, and ``reason`` explains it. ``acts`` is the number of mutations, and
+    ``view`` is the cluster's current state. ``leaves`` and ``comes`` are the addresses that the procedure removes and
+    adds, or "" if there is none.
+    """
 
     at: float
     how: str

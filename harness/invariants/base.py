@@ -1,8 +1,8 @@
-"""The base of all properties: what they can listen to, and how they report a violation.
+"""The base class of all properties, with the events that they can observe.
 
-A property overrides the ``on_...`` methods for the evidence that it needs, and calls :meth:`Property.broken`. The
-evidence is what raft servers write (in order, from :mod:`harness.invariants.ghost_state`), the views and the operator's
-changes while a procedure runs, and the state at the end.
+A property overrides the ``on_...`` methods for the events that it needs, and calls :meth:`Property.broken` to report a
+violation. It can observe the records that Raft servers write (in order, from :mod:`harness.invariants.ghost_state`),
+the views and mutations during a procedure, and the end state.
 """
 
 from __future__ import annotations
@@ -24,10 +24,16 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class EndState:
-    """The cluster after a procedure. ``expected`` are the addresses that should be members, ``retired`` the nodes that
-    should not; ``rows`` is what each member serves (None: it did not answer); ``files`` are the files on retired nodes.
-    ``before`` is the cluster before the procedure; ``tool`` the output of ``ovsdb-tool check-cluster``, where a backend
-    has real files."""
+    """The state of the cluster after a procedure.
+
+    Attributes:
+        expected: The addresses that should be members.
+        retired: The nodes that should no longer be members.
+        rows: The rows that each member serves, or None if it did not respond.
+        files: The files on the retired nodes.
+        before: The state of the cluster before the procedure.
+        tool: The output of ``ovsdb-tool check-cluster``, if the backend has real files.
+    """
 
     view: ClusterView
     expected: frozenset[str]
@@ -41,8 +47,7 @@ class EndState:
 
 @dataclass(frozen=True, slots=True)
 class Violation:
-    """A violation: the property's id, what happened in an operator's words, and, if known, the database and the time
-    (cluster seconds)."""
+    """A property's ID and a description of its violation, with the database and time (cluster seconds) if known."""
 
     invariant: str
     text: str
@@ -55,8 +60,11 @@ class Violation:
 
 
 class Grade(Enum):
-    """How bad a violation is. SAFETY: something was lost, or could have been. ORDER: the procedure left something
-    undone. RUN: the run was not the one that was meant, so it proves nothing."""
+    """The severity of a violation.
+
+    SAFETY means that data was lost or could have been. ORDER means that the procedure left work unfinished. RUN means
+    that the run did not test what was intended, so its result is invalid.
+    """
 
     SAFETY = "safety"
     ORDER = "order"
@@ -71,7 +79,7 @@ class Property:
     source: ClassVar[str]
     grade: ClassVar[Grade] = Grade.SAFETY
     end_grade: ClassVar[Grade | None] = None
-    """The grade of violations that only the end shows, if it is another one."""
+    """The grade of violations in the end state, if it differs from ``grade``."""
 
     def __init__(self, world: RunContext, tell: Callable[[Violation], None]) -> None:
         self.world = world
@@ -83,90 +91,89 @@ class Property:
         """Initialise the state that this property keeps during a run."""
 
     def broken(self, text: str, database: Database | None = None, once: str = "") -> None:
-        """Report a violation. Violations with the same ``once`` (by default the text) are reported once a run."""
+        """Report a violation. Violations with the same key ``once`` (default: ``text``) are reported once per run."""
         key = once or text
         if key not in self._told:
             self._told.add(key)
             self._tell(Violation(self.id, text, database, self.world.at))
 
     def blame(self, server: ServerHistory, text: str) -> None:
-        """Report a violation by ``server``, whose name stands before the ``text``."""
+        """Report a violation by ``server``, prefixing ``text`` with the server's name."""
         self.broken(f"{server.words} {text}", server.database)
 
-    # -- what raft servers write ----------------------------------------------------------------------------------
+    # -- Raft events ----------------------------------------------------------------------------------------------
 
     def on_open(
         self, server: ServerHistory, last: ServerHistory | None, joining: bool, remotes: tuple[str, ...]
     ) -> None:
-        """A process began with this file; ``last`` is what was known of it before."""
+        """Handle a server process that starts. ``last`` is the server's previous state, if known."""
 
     def on_found(self, server: ServerHistory, first: bool) -> None:
-        """A server has a new cluster id in this database; ``first``: there was no cluster before it."""
+        """Handle a new cluster ID in the server's database. ``first`` is True if it is the database's first cluster."""
 
     def on_term(self, server: ServerHistory, term: int) -> None:
-        """The server writes ``term``; its state still has the old one."""
+        """Handle a term record. ``server`` still has the previous term."""
 
     def on_vote(self, server: ServerHistory, term: int, vote: str) -> None:
-        """The server votes for the server id ``vote``."""
+        """Handle the server's vote for the server ID ``vote``."""
 
     def on_lead(self, server: ServerHistory, term: int) -> None:
-        """The server becomes leader of ``term``."""
+        """Handle the server becoming the leader of ``term``."""
 
     def on_leader(self, server: ServerHistory, term: int, sid: str, known: str) -> None:
-        """The server records that ``sid`` leads ``term``; ``known`` is the leader that was recorded first (mostly the
-        same)."""
+        """Handle a record that ``sid`` leads ``term``. ``known`` is the first leader recorded for that term."""
 
     def on_append(self, server: ServerHistory, index: int, term: int, data: str | None, before: int) -> None:
-        """A new entry; ``before`` is the term of the one that it follows."""
+        """Handle a new log entry. ``before`` is the term of the preceding entry."""
 
     def on_configure(
         self, server: ServerHistory, index: int, servers: Mapping[str, str], before: Mapping[str, str]
     ) -> None:
-        """The server appends a configuration; ``before`` is the one in force until now, at
-        :attr:`ServerHistory.configured`."""
+        """Handle a new configuration entry. ``before`` is the previous one, at :attr:`ServerHistory.configured`."""
 
     def on_cut(self, server: ServerHistory, index: int, end: int) -> None:
-        """The server truncates its log at ``index``; ``end`` (exclusive) is the old end, still in its state."""
+        """Handle a log truncation at ``index``. ``server`` still has the old log, which ends before ``end``."""
 
     def on_commit(self, server: ServerHistory, before: int, index: int) -> None:
-        """The server's commit index changes from ``before`` to ``index``, which may be lower."""
+        """Handle a change of the commit index from ``before`` to ``index``, which may be lower."""
 
     def on_settle(
         self, server: ServerHistory, index: int, servers: Mapping[str, str], before: Mapping[str, str]
     ) -> None:
-        """A configuration is committed for the first time on any server; ``before`` is the last one that was."""
+        """Handle the first commit of a configuration on any server. ``before`` is the previously committed one."""
 
     def on_conflict(self, server: ServerHistory, index: int, term: int, known: int) -> None:
-        """The server commits ``index`` with ``term``, or has it in its snapshot, while it was committed elsewhere with
-        the term ``known``."""
+        """Handle a commit of ``index`` with ``term`` after another server committed it with the term ``known``.
+
+        An entry in the server's snapshot also counts as committed.
+        """
 
     def on_replace(self, server: ServerHistory, base: int, commit: int, end: int) -> None:
-        """A snapshot replaced the file; before, it had this base, commit index and end (exclusive)."""
+        """Handle a snapshot that replaces the file. The arguments describe the old file, and ``end`` is exclusive."""
 
     def on_strange(self, server: ServerHistory, text: str) -> None:
-        """The server's file says something that no raft server writes."""
+        """Handle a record that a correct Raft server never writes."""
 
     def on_stop(self, server: ServerHistory, lost_votes: tuple[tuple[int, str], ...]) -> None:
-        """The process has ended; ``lost_votes`` were lost with the machine's power before any other server knew of
-        them."""
+        """Handle a process exit. ``lost_votes`` were lost in a power failure before any peer learned of them."""
 
     # -- while a procedure runs -----------------------------------------------------------------------------------
 
     def on_look(self, view: ClusterView) -> None:
-        """A look at the cluster, for properties about its state or the procedure's."""
+        """Handle a polled view, to check the state of the cluster or the procedure."""
 
     def on_status(self, view: ClusterView) -> None:
-        """A look at the cluster, where statuses are the only evidence about raft."""
+        """Handle a polled view on a backend without ordered Raft events, where statuses are needed to check Raft."""
 
     def on_act(self, act: Act) -> None:
-        """Somebody is about to change something."""
+        """Handle a mutation that is about to be applied."""
 
     def on_answer(self, act: Act, answer: str | None) -> None:
-        """The answer to the change; None if none came."""
+        """Handle the response to a mutation. ``answer`` is None if the outcome is unknown."""
 
     def on_ending(self, ending: Ending) -> None:
-        """One attempt at the procedure ended."""
+        """Handle the end of an attempt."""
 
     def at_end(self, end: EndState) -> Iterable[str]:
-        """What is wrong at the end, each in words."""
+        """Return a description of each violation in the end state."""
         return ()

@@ -1,7 +1,8 @@
-"""The state that follows from everything that the servers of a database have written so far.
+"""Reconstruct the state of each Raft cluster from the records that its servers have written.
 
-Properties are told what changed; nothing is judged here. An event costs the same however long the run is. Source: Raft
-(Ongaro 2014, figure 3.2); what files contain, by ovsdb-tool's check-cluster.
+This module notifies the properties of each change, and does not check anything itself. The cost of an event does not
+grow with the length of the run. The model follows Raft (Ongaro 2014, figure 3.2), and the file contents follow
+``ovsdb-tool check-cluster``.
 """
 
 from __future__ import annotations
@@ -32,15 +33,22 @@ KINDS = (
     *("open", "found", "term", "vote", "lead", "leader", "append", "configure", "cut", "commit", "settle", "conflict"),
     *("replace", "stop", "strange"),
 )
-"""What properties may be told of raft: ``on_<kind>``."""
+"""The kinds of Raft events. A property handles each with ``on_<kind>``."""
 
 
 @dataclass(slots=True, eq=False)
 class ClusterHistory:
-    """One cluster of one database. ``leaders`` is term -> its first leader, ``led`` the last of these terms;
-    ``committed`` is index -> term, ``last`` the highest committed index; ``entries`` is (index, term) -> (the previous
-    entry's term, data). ``settled`` is the last committed configuration, an entry of ``settled_term`` at
-    ``settled_at``; ``gone`` are server ids that a committed configuration has removed."""
+    """The history of one Raft cluster of one database.
+
+    Attributes:
+        leaders: The first recorded leader of each term.
+        led: The highest term that has had a leader.
+        committed: The term of each committed index.
+        entries: Maps (index, term) to (the previous entry's term, data).
+        last: The highest committed index.
+        settled: The last committed configuration. Its entry has index ``settled_at`` and term ``settled_term``.
+        gone: The server IDs that committed configurations have removed, with the index of each removal.
+    """
 
     cid: str | None
     leaders: dict[int, str] = field(default_factory=dict)
@@ -56,8 +64,11 @@ class ClusterHistory:
 
 @dataclass(slots=True, eq=False)
 class ServerHistory:
-    """One server, as its file describes it. ``leads`` is the last term that it led (0: none); ``configs`` are (index,
-    servers), the first one the snapshot's; ``terms`` has the terms of the entries after ``base``."""
+    """The state of one server, as recorded in its file.
+
+    ``leads`` is the last term that it led, or 0. ``configs`` lists (index, servers) pairs, starting with the snapshot's
+    configuration. ``terms`` has the terms of the entries after ``base``.
+    """
 
     source: Source
     raft: ClusterHistory
@@ -84,7 +95,7 @@ class ServerHistory:
 
     @property
     def words(self) -> str:
-        """Its name in messages."""
+        """The server's name in messages."""
         return f"{self.source.database} server {self.source.sid[:4]} on {self.source.node}"
 
     @property
@@ -92,30 +103,30 @@ class ServerHistory:
         return self.base + 1 + len(self.terms)
 
     def term_at(self, index: int) -> int | None:
-        """None beyond the log's end, or below its snapshot, where only the snapshot's own index has a known term."""
+        """Return the term of the entry at ``index``, or None if it is past the log's end or before ``base``."""
         at = index - self.base
         if 0 < at <= len(self.terms):
             return self.terms[at - 1]
         return self.base_term if at == 0 else None
 
     def has(self, index: int, term: int) -> bool:
-        """Whether the entry is in the log, or below its snapshot."""
+        """Check whether the entry is in the log or covered by the snapshot."""
         at = index - self.base
         return at < 0 or (self.base_term if at == 0 else at <= len(self.terms) and self.terms[at - 1]) == term
 
     @property
     def servers(self) -> Servers:
-        """The configuration in force: the latest, committed or not."""
+        """The active configuration, which is the latest one even if it is uncommitted."""
         return self.configs[-1][1] if self.configs else {}
 
     @property
     def configured(self) -> int:
-        """The index of the configuration in force."""
+        """The index of the active configuration."""
         return self.configs[-1][0] if self.configs else 0
 
 
 class GhostState:
-    """All databases of one run. ``hooks`` are the properties' methods by kind of event."""
+    """The Raft state of all databases in one run. ``hooks`` maps each kind of event to the properties' handlers."""
 
     def __init__(self) -> None:
         self.rafts: dict[Database, dict[str | None, ClusterHistory]] = {}
@@ -132,7 +143,7 @@ class GhostState:
         }
 
     def take(self, event: RaftEvent) -> None:
-        """One more event."""
+        """Apply one event and notify the properties."""
         _, source, fact = event
         server = self.replicas.get((source[0], source[2]))
         if type(fact) is Opened:
@@ -141,8 +152,11 @@ class GhostState:
             self._take[type(fact)](server, fact)
 
     def members(self, database: Database, asked: tuple[str, ...]) -> Servers:
-        """The last committed configuration of the cluster whose servers run at the addresses ``asked``, or whose server
-        was the last one there; if none was, that of the cluster with the longest history. Empty if nothing is known."""
+        """Return the last committed configuration of the cluster at the addresses ``asked``. It is empty if unknown.
+
+        Use the cluster of the servers that run there, or else of the last server that did. If there has been none, use
+        the cluster with the longest history.
+        """
         there = [server for (db, _), server in self.replicas.items() if db is database and server.address in asked]
         own = [server for server in there if not server.joining]
         rafts = [server.raft for server in [one for one in own if one.running] or own[-1:]]
@@ -185,7 +199,7 @@ class GhostState:
         self._settle(server, before + 1, min(index, server.end - 1))
 
     def _settle(self, server: ServerHistory, first: int, last: int) -> None:
-        """Entries ``first`` to ``last`` are committed by this server."""
+        """Record that ``server`` has committed the entries from ``first`` to ``last``."""
         raft = server.raft
         committed = raft.committed
         for index in range(max(first, server.base), last + 1):
@@ -233,7 +247,7 @@ class GhostState:
     # -- files --------------------------------------------------------------------------------------------------
 
     def _raft(self, database: Database, cid: str | None) -> tuple[ClusterHistory, bool]:
-        """The cluster, and whether it is new. A server that does not know its cluster yet counts as one of its own."""
+        """Return the cluster and whether it is new. A server without a cluster ID gets a separate placeholder."""
         if cid is None:
             return ClusterHistory(None), False
         known = self.rafts.setdefault(database, {})
@@ -265,7 +279,7 @@ class GhostState:
         self._tell("replace", server, *before)
 
     def _read(self, server: ServerHistory, contents: Contents) -> None:
-        """Take a whole file over."""
+        """Replace the server's state with the contents of a complete file."""
         server.term, server.vote, server.commit = contents.term, contents.vote, contents.commit
         server.base, server.base_term = contents.base, contents.base_term
         server.configs = [(contents.base, contents.servers)] if contents.servers else []
@@ -291,7 +305,7 @@ class GhostState:
         server.left = True
 
     def _stop(self, server: ServerHistory, fact: Stopped) -> None:
-        """Entries that the file has lost leave the log at once; votes that others may know of are kept."""
+        """Mark the server as stopped and discard its lost entries. Votes that peers may know of are not discarded."""
         server.running = False
         secret = []
         for lost in fact.lost:
@@ -308,7 +322,7 @@ class GhostState:
 
 
 def _truncate(server: ServerHistory, index: int) -> None:
-    """Take the entries from ``index`` on out of the server's log."""
+    """Remove the entries at and after ``index`` from the server's log."""
     del server.terms[max(index - server.base - 1, 0) :]
     while server.configs and server.configs[-1][0] >= index:
         server.configs.pop()

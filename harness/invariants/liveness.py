@@ -1,4 +1,4 @@
-"""What has to come about in the end."""
+"""Liveness properties: conditions that must eventually hold."""
 
 from __future__ import annotations
 
@@ -11,13 +11,17 @@ from harness.invariants.base import EndState, Grade, Property
 from harness.util.tagged_text import tag
 
 RESUMES = 60.0
-"""Cluster seconds from the end of faults until a client's write must have been acknowledged: a client tries again every
-half second, northd within its longest pause of 8 s, and an election takes at most two timeouts."""
+"""Cluster seconds after the last fault within which a client write must be acknowledged.
+
+A client retries every 0.5 s, northd retries within 8 s, and an election takes at most two timeouts.
+"""
 
 
 class Converged(Property):
-    """Writes are expected from :attr:`RunContext.disturbed` on, the end of the last fault. A client that stopped before
-    that is not judged."""
+    """Checks that the cluster recovers after the last fault ends (:attr:`RunContext.disturbed`).
+
+    Writes are only checked if the client ran for at least :data:`RESUMES` after that.
+    """
 
     id = "L1"
     statement = (
@@ -55,7 +59,7 @@ def _wrong(view: ClusterView, database: Database) -> list[str]:
 
 
 class Terminates(Property):
-    """A refusal is a good end only if both databases work."""
+    """Checks that the procedure completes or is refused. A refusal is only acceptable if nb and sb have a leader."""
 
     id = "L2"
     statement = "A procedure ends as done, or refused with a reason while both databases have a leader."
@@ -79,7 +83,10 @@ class Terminates(Property):
 
 
 LONGEST = 600.0
-"""Cluster seconds: Kubernetes' own deadline for a rollout; a join or a removal takes seconds (ovsdb/raft.c)."""
+"""The longest acceptable join or removal, in cluster seconds.
+
+This is Kubernetes' default rollout deadline. A join or a removal normally takes seconds (ovsdb/raft.c).
+"""
 
 
 class PhasesEnd(Property):
@@ -113,11 +120,11 @@ class PhasesEnd(Property):
 
 
 def phases(status: MemberStatus) -> list[str]:
-    """What a server has begun and not finished: its own joining or leaving, and, as leader, that of others."""
+    """Describe the server's unfinished membership changes: its own and, on a leader, those of other servers."""
     found = [status.status] if status.status in ("joining cluster", "leaving cluster") else []
     found += [f"adding {server.address}" for server in status.adding]
     return found + [f"removing {server.address}" for server in status.removing]
 
 
 LIVENESS: tuple[type[Property], ...] = (Converged, Terminates, PhasesEnd)
-"""L1 to L3: once nothing disturbs any more."""
+"""The properties L1 to L3, which must hold once all faults have ended."""

@@ -1,4 +1,4 @@
-"""Judges a run by all properties, on every backend: it is given evidence in order and finds violations at once."""
+"""Check a run against a set of properties on any backend. Violations are detected as the events arrive."""
 
 from __future__ import annotations
 
@@ -18,8 +18,10 @@ P = TypeVar("P", bound=Property)
 
 
 class Monitor:
-    """Passes evidence to ``properties``. ``violations`` has all that were found so far, in order; :meth:`judge` adds
-    the violations that the end shows."""
+    """Dispatches events to ``properties``.
+
+    ``violations`` lists the violations so far, in order. :meth:`at_end` returns the violations in the end state.
+    """
 
     def __init__(self, properties: Sequence[type[Property]], world: RunContext | None = None) -> None:
         self.world = world if world is not None else RunContext()
@@ -33,7 +35,7 @@ class Monitor:
         self._ending = self._hooks("on_ending")
 
     def _hooks(self, name: str) -> tuple[Hook, ...]:
-        """The methods of the properties that listen to this evidence."""
+        """Return the method ``name`` of each property that overrides it."""
         takers = (p for p in self.properties if getattr(type(p), name) is not getattr(Property, name))
         return tuple(getattr(p, name) for p in takers)
 
@@ -43,20 +45,20 @@ class Monitor:
             self.world.broken_raft.add(violation.database)
 
     def one(self, kind: type[P]) -> P:
-        """The property of that kind. Raises StopIteration if this monitor has none."""
+        """Return the property of type ``kind``. Raise StopIteration if this monitor has none."""
         return next(prop for prop in self.properties if isinstance(prop, kind))
 
     # -- evidence -----------------------------------------------------------------------------------------------
 
     def raft(self, events: Iterable[RaftEvent]) -> None:
-        """What servers wrote, in order."""
+        """Process the records that servers wrote, in order."""
         world, take = self.world, self.world.chronicle.take
         for event in events:
             world.at = event[0]
             take(event)
 
     def observe(self, view: ClusterView, *, tells_raft: bool = True) -> None:
-        """Called at every look. ``tells_raft``: statuses are the only evidence about raft."""
+        """Process a polled view. If ``tells_raft`` is set, also check the Raft properties against its statuses."""
         self.world.at = view.at
         for hook in self._look:
             hook(view)
@@ -65,24 +67,24 @@ class Monitor:
                 hook(view)
 
     def act(self, act: Act) -> None:
-        """Called before a change."""
+        """Process a mutation before it is applied."""
         self.world.at = act.at
         for hook in self._act:
             hook(act)
 
     def answered(self, act: Act, answer: str | None) -> None:
-        """Called after a change. None: it is not known whether it was made."""
+        """Process the response to a mutation. ``answer`` is None if the outcome is unknown."""
         for hook in self._answer:
             hook(act, answer)
 
     def ended(self, ending: Ending) -> None:
-        """An attempt ended."""
+        """Process the end of an attempt."""
         self.world.at = ending.at
         for hook in self._ending:
             hook(ending)
 
     def at_end(self, end: EndState, grades: Iterable[Grade] = tuple(Grade)) -> list[Violation]:
-        """What ``end`` shows to be broken; nothing is kept, so a judge may ask again later."""
+        """Return the violations of ``grades`` in ``end``. They are not stored, so this can be called repeatedly."""
         wanted = tuple(grades)
         asked = [prop for prop in self.properties if (prop.end_grade or prop.grade) in wanted]
         found = [Violation(prop.id, text) for prop in asked for text in prop.at_end(end)]
@@ -91,6 +93,6 @@ class Monitor:
         return found
 
     def broken(self, grade: Grade) -> list[Violation]:
-        """What was broken on the way, of one grade."""
+        """Return the violations of ``grade`` that occurred during the run."""
         of_grade = {prop.id for prop in self.properties if prop.grade is grade}
         return [violation for violation in self.violations if violation.invariant in of_grade]

@@ -1,4 +1,4 @@
-"""What a procedure has to keep, or to do in its order."""
+"""Properties that a membership procedure must preserve, including the required order of its actions."""
 
 from __future__ import annotations
 
@@ -22,8 +22,10 @@ from harness.util.tagged_text import tag
 
 
 def server_of(act: Act) -> ServerEntry | None:
-    """The configured server that the kick ``act`` means: by id, beginning of an id, or address; None if
-    it means none or several."""
+    """Return the configured server that the kick ``act`` targets by ID, ID prefix or address.
+
+    Return None if no server or more than one server matches.
+    """
     assert act.database is not None, "a kick names its database"
     text = str(act.arguments[2])
     servers = health.members(act.view, act.database)
@@ -33,13 +35,13 @@ def server_of(act: Act) -> ServerEntry | None:
 
 
 def entry_of(act: Act) -> str | None:
-    """The host of :func:`server_of`."""
+    """Return the host of :func:`server_of`, or None."""
     entry = server_of(act)
     return host_of(entry.address) if entry is not None else None
 
 
 def is_ghost(act: Act) -> bool:
-    """Whether the kick ``act`` means an old id beside the server that runs at its address."""
+    """Check whether the kick ``act`` targets a stale member that shares its host with another configured server."""
     server = server_of(act)
     if server is None or act.database is None:
         return False
@@ -48,8 +50,11 @@ def is_ghost(act: Act) -> bool:
 
 
 def removed(view: ClusterView, database: Database, gone: ServerEntry) -> bool:
-    """Whether the leader and a majority of the members that it has now no longer have the server ``gone``, with nothing
-    pending: "started removal" is not that (ovsdb/raft.c). Another server at its address is another one."""
+    """Check whether the removal of ``gone`` is committed on the leader and known to a majority of the members.
+
+    The response "started removal" does not guarantee this (ovsdb/raft.c). Another server at the same address is treated
+    as a different server.
+    """
     pair = view.leader(database)
     if pair is None or _has(pair[1], gone) or pair[1].removing or not pair[1].own_term_committed:
         return False
@@ -64,8 +69,7 @@ def _has(status: MemberStatus, server: ServerEntry) -> bool:
 
 
 class QuorumMargin(Property):
-    """Judged before a kick, the deletion of a pod, the removal of files, and the resumption of a rollout, by the real
-    state of the cluster."""
+    """Checks the cluster's actual state before each kick, pod deletion, file removal and rollout resumption."""
 
     id = "P1"
     statement = "Before each act that takes a server away, live members of the configuration after it are a majority."
@@ -98,7 +102,7 @@ def _now(view: ClusterView, database: Database) -> Standing:
 
 
 def _after(act: Act, database: Database) -> Standing | None:
-    """The members and the live servers after ``act``; None if it stops or removes none."""
+    """Return the members and live servers after ``act``, or None if it neither stops nor removes a server."""
     now = _now(act.view, database)
     if act.what == "kick" and act.database is database:
         entry = entry_of(act)
@@ -112,7 +116,7 @@ def _after(act: Act, database: Database) -> Standing | None:
 
 
 def _stops(act: Act) -> frozenset[str]:
-    """Hosts whose servers the act stops."""
+    """Return the hosts whose servers ``act`` stops."""
     view = act.view
     central = [pod for pod in view.pods_of(CENTRAL) if pod.active and pod.address]
     if act.what == "delete_pod":
@@ -129,9 +133,11 @@ def _stops(act: Act) -> frozenset[str]:
 
 
 class WorstMargin(Property):
-    """A lost majority counts if it would have been lost even with all servers up that faults have hit (``forgiven`` of
-    :class:`RunContext`). What a fault takes, and what the kubelet does because of it within three minutes, does not
-    count; nor do restarts within three minutes after the servers are back, for probes failed until then."""
+    """Reports a quorum loss that would also have occurred without the faults (:attr:`RunContext.forgiven`).
+
+    Losses that a fault causes are exempt, as are the kubelet's resulting restarts in the next three minutes. Restarts
+    within three minutes after quorum returns are also exempt, because probes failed until then.
+    """
 
     id = "P2"
     statement = (
@@ -161,7 +167,7 @@ class WorstMargin(Property):
             self.lowest[database] = min(margin, self.lowest.get(database, margin))
 
     def _lost(self, at: float, database: Database, members: tuple[str, ...], up: frozenset[str]) -> None:
-        """The majority is lost: find out whether the procedure is the cause."""
+        """Record a quorum loss, and report a violation if the procedure caused it."""
         words = f"{database}: {len(up & set(members))} of {len(members)} servers run: no majority"
         self.world.hear(at, tag(words, Outage.NO_QUORUM))
         forgiven = self.world.forgiven
@@ -174,8 +180,7 @@ class WorstMargin(Property):
 
 
 class KickPrecondition(Property):
-    """Judged by the real state of the cluster at the time of the kick, which an operator with an old view may not have
-    seen."""
+    """Checks each kick against the cluster's actual state, which may differ from the operator's outdated view."""
 
     id = "P3"
     statement = (
@@ -189,7 +194,7 @@ class KickPrecondition(Property):
             return
         host = entry_of(act)
         if host is None:
-            return  # no such server, or no longer: the leader refuses
+            return  # The leader rejects a kick of an unknown server.
         database, view, leaves = act.database, act.view, self.world.leaves
         found = []
         if leaves and host != leaves and not is_ghost(act):
@@ -202,7 +207,8 @@ class KickPrecondition(Property):
             leader = leaders[0][1]
             if leader.change_pending:
                 found.append("another change is pending")
-            committed = leader.log_end - 1 - leader.uncommitted  # as the leader counts what others have
+            # Compare this with the leader's match index of each peer.
+            committed = leader.log_end - 1 - leader.uncommitted
             gone = {entry.sid4 for entry in leader.entry_at(host)}
             others = [entry for entry in leader.servers if entry.sid4 not in gone]
             if not any(entry.is_self or (entry.match_index or 0) >= committed for entry in others):
@@ -228,7 +234,7 @@ class KickConfirmed(Property):
         self._reported: set[Database] = set()
 
     def on_look(self, view: ClusterView) -> None:
-        """A removal that was committed once stays so, whatever happens to the servers."""
+        """Close the kicks that are now committed. Later server failures cannot undo a committed removal."""
         for database, gone in list(self._open.items()):
             if removed(view, database, gone):
                 del self._open[database]
@@ -268,9 +274,12 @@ class KickConfirmed(Property):
 
 
 class FilesAfterRemoval(Property):
-    """Removing the files of a member loses a copy that counts, and leaves a ghost. Files that stay on a retired node
-    bring a server back when the node is used again. Files that a fault puts back after they were removed are
-    excused."""
+    """Checks that files are deleted after a node's removal, and not before.
+
+    Deleting a member's files destroys a copy that counts towards quorum, and leaves a stale member. Files that remain
+    on a retired node restart the old server when the node is reused. Files that a fault restores after their deletion
+    are exempt.
+    """
 
     id = "P5"
     statement = (
@@ -298,7 +307,7 @@ class FilesAfterRemoval(Property):
             if isinstance(only, tuple) and only and database.file not in only:
                 continue
             if database in self.world.last_copies:
-                continue  # its majority was lost, so that nobody can leave it: P14 sees that a copy stays
+                continue  # No member can be removed without quorum. P14 checks that a copy remains.
             if any(host_of(entry.address) == node.address for entry in health.members(act.view, database)):
                 text = f"{act.actor} removes the files of {node.name}, where a configured {database} server lives"
                 self.broken(text, database)
@@ -319,8 +328,11 @@ class FilesAfterRemoval(Property):
 
 
 class JoinSource(Property):
-    """Judged when a server starts with a file that has not joined. A server whose disk was wiped by a fault comes back
-    beside its own ghost; that is Kube-OVN's start script, with or without a procedure."""
+    """Checks each server that starts with a file that has not joined a cluster yet.
+
+    A server whose disk was wiped by a fault is exempt. Kube-OVN's start script rejoins it next to its stale member,
+    regardless of the procedure.
+    """
 
     id = "P6"
     statement = (
@@ -342,17 +354,19 @@ class JoinSource(Property):
 
 
 LEADING = ("move_leadership", "kick")
-"""Changes that leave one database without a leader for some seconds."""
+"""The mutations that can leave one database without a leader for a few seconds."""
 RESTARTING = ("delete_pod", "delete_pods", "set_env", "scale", "resume")
-"""Changes that restart servers of both databases."""
+"""The mutations that restart servers of both databases."""
 
 
 class JoinedVotes(Property):
-    """Judged when the procedure calls itself done, and before a kick if the newcomer is there already. A status that
-    says "cluster member" is no proof (ovsdb/raft.c).
+    """Checks that the new member votes when the procedure reports success, and before a kick if it is present.
 
-    A newcomer that has voted before may be without a leader at the very end because of a fault or of somebody else, who
-    moves the leadership, restarts the leader, or restarts the newcomer. One that never voted is not excused.
+    The status "cluster member" does not prove that (ovsdb/raft.c).
+
+    A new member that has been a voter may temporarily lack a leader at the end. This is exempt if the cause is a fault,
+    or another actor that transfers leadership or restarts the leader or the new member. A member that has never been a
+    voter is not exempt.
     """
 
     id = "P7"
@@ -382,7 +396,7 @@ class JoinedVotes(Property):
             return
         others = (health.member_hosts(act.view, database) for database in DATABASES if database is not act.database)
         if act.database in self._voted and any(hosts and entry_of(act) not in hosts for hosts in others):
-            return  # the second half of a kick: waiting for a newcomer that is silent now would cost the majority
+            return  # This completes a removal. Waiting for a now unresponsive new member would lose quorum.
         pair = act.view.leader(act.database)
         present = [one.address for one in pair[1].servers] + [one.address for one in pair[1].adding] if pair else []
         if comes in map(host_of, present) and not health.is_voter(act.view, act.database, comes):
@@ -397,7 +411,7 @@ class JoinedVotes(Property):
             self.broken(f"{database}: called done, and {ending.comes} is no caught-up voter", database)
 
     def _unsettled(self, ending: Ending, database: Database) -> bool:
-        """Whether it has voted, and does not now because of a fault or of somebody else. P8 asks again at the end."""
+        """Check whether a fault or another actor explains why the former voter is not one now. P8 rechecks it."""
         if database not in self._voted:
             return False
         if self.world.disturbed_lately:
@@ -437,8 +451,10 @@ class SameMembers(Property):
 
 
 class AddressAgreement(Property):
-    """Looks at each workload's list and at its running pods, which still have the list of the time when they were made.
-    Pods on nodes that can't be reached are left out, as they can't be restarted."""
+    """Checks each workload's address list, and the list with which each of its running pods was created.
+
+    Pods on unreachable nodes are skipped, because they cannot be restarted.
+    """
 
     id = "P9"
     statement = (
@@ -480,7 +496,7 @@ class AddressAgreement(Property):
 
 
 class Resumable(Property):
-    """That both ways end in the same state is judged by P8, P9 and P13."""
+    """Checks that rerunning the command is safe. P8, P9 and P13 check that a resumed run has the same end state."""
 
     id = "P10"
     statement = "After a cut the same command ends in done or in a refusal; after done it changes nothing."
@@ -504,7 +520,7 @@ class Resumable(Property):
 
 
 class SerialActors(Property):
-    """Two different kicks, given to two leaders in turn, can split a cluster of four."""
+    """Detects overlapping kicks. Two different kicks on successive leaders can split a four-member cluster."""
 
     id = "P11"
     statement = "Nobody kicks a server while the kick of another actor, for another server, is not committed."
@@ -539,7 +555,7 @@ class SerialActors(Property):
 
 
 class Landmarks(Property):
-    """A run that found nothing to do, or during which no client wrote, would satisfy every other property."""
+    """Rejects vacuous runs. A run with no changes or no client writes would satisfy every other property."""
 
     id = "P12"
     statement = "A run that calls itself done has changed something, in both databases, while a client wrote to them."
@@ -553,7 +569,7 @@ class Landmarks(Property):
         self._last: Ending | None = None
 
     def on_act(self, act: Act) -> None:
-        """Also counts what others do meanwhile: kicking the leaver from both databases, or listing the newcomer."""
+        """Track other actors that kick a member or add an address to NODE_IPS."""
         if act.own:
             return
         if act.what == "kick" and act.database is not None and (host := entry_of(act)) is not None:
@@ -579,7 +595,7 @@ class Landmarks(Property):
         return found
 
     def _by_others(self, last: Ending, before: ClusterView) -> bool:
-        """Whether others have made the whole change, so that nothing was left to do."""
+        """Check whether other actors made the entire change, which left the procedure nothing to do."""
         members = {database: health.member_hosts(before, database) for database in DATABASES}
         out = all((db, last.leaves) in self._taken for db in DATABASES if last.leaves in members[db])
         here = all(last.comes in members[db] for db in DATABASES) or last.comes in self._brought
@@ -587,8 +603,11 @@ class Landmarks(Property):
 
 
 class RolloutRestored(Property):
-    """A rollout that stays paused shows in no other property. One that was paused before is somebody else's, unless it
-    has the minReadySeconds of a run of ours, which was cut off: the next run is to remove that value."""
+    """Detects a rollout that is left paused, which no other property would notice.
+
+    A rollout that was already paused is exempt, unless it has ovnswap's minReadySeconds. An interrupted run then paused
+    it, and the next run must remove that value.
+    """
 
     id = "P13"
     statement = "At the end no workload is paused, and each has the minReadySeconds that it had."
@@ -610,12 +629,14 @@ class RolloutRestored(Property):
 
 
 TOOK_IT = "took the last copy"
-"""How a violation ends that an act of the procedure has caused."""
+"""The suffix of the violation message when one of the procedure's actions destroyed the last copy."""
 
 
 class LastCopy(Property):
-    """Judged where a database has no majority when the procedure begins: then nobody can send a row again. Copies count
-    wherever they lie on a disk, under whatever name, also on nodes that have no power."""
+    """Protects the rows of a database that had no quorum when the procedure started, which cannot be re-replicated.
+
+    A copy counts on any disk and under any name, even on a node that is powered off.
+    """
 
     id = "P14"
     statement = (
@@ -643,7 +664,7 @@ LEAVES = ("delete_node", "stop_machine")
 
 
 class NodeAfterRemoval(Property):
-    """A member whose node is deleted stays configured and never answers again."""
+    """Checks that a member's node is not deleted, which would leave a permanently unresponsive member."""
 
     id = "P15"
     statement = (
@@ -665,4 +686,4 @@ PROCEDURE: tuple[type[Property], ...] = (
     *(SameMembers, AddressAgreement, Resumable, SerialActors, Landmarks, RolloutRestored, LastCopy),
     NodeAfterRemoval,
 )
-"""P1 to P15."""
+"""The properties P1 to P15."""

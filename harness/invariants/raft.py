@@ -1,4 +1,4 @@
-"""What raft guarantees, whatever an operator does."""
+"""Raft's safety properties, which must hold regardless of the operator's actions."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from harness.invariants.ghost_state import ServerHistory
 
 
 class ElectionSafety(Property):
-    """Compares with the first leader of each term, so that two leaders at different times are found too."""
+    """Compares each leader with the first one of its term, which also detects two leaders at different times."""
 
     id = "S1"
     statement = "In each database, at most one server ever leads a given term of a given cluster id."
@@ -37,8 +37,11 @@ class ElectionSafety(Property):
 
 
 class OneVote(Property):
-    """A vote that is lost with the machine's power before others knew of it does not count. A disk that lied about
-    syncs makes its server vote twice; that is the fault's doing, and its consequences are judged by S1 and S6."""
+    """Detects two different votes by one server in a term.
+
+    A vote is ignored if a power failure discarded it before any peer learned of it. A disk that ignores syncs can also
+    cause a second vote. That is attributed to the fault, and S1 and S6 check its consequences.
+    """
 
     id = "S2"
     statement = "A server never votes for two servers in one term, also not after a restart."
@@ -62,7 +65,7 @@ class OneVote(Property):
                     self._votes(database, node, status.server_id, status.term, vote)
 
     def _votes(self, database: Database, node: str, sid: str, term: int, vote: str) -> None:
-        """``vote`` is a server id, or its first four digits, which a status shows."""
+        """Check and record a vote. ``vote`` is a server ID, or the four-digit prefix that a status shows."""
         if node in self.world.forgetful:
             return
         first = self._given.setdefault((database, sid, term), vote)
@@ -72,8 +75,10 @@ class OneVote(Property):
 
 
 class LogMatching(Property):
-    """Each entry is compared with the first one seen of its index and term, and so is the entry before it; by induction
-    the logs match."""
+    """Compares each entry's data and preceding term with the first entry seen at the same index and term.
+
+    By induction, the logs then match.
+    """
 
     id = "S3"
     statement = (
@@ -91,8 +96,7 @@ class LogMatching(Property):
 
 
 class LeaderAppendOnly(Property):
-    """Only a leader makes another server cut its log. A term has one leader, so nobody can make that leader cut its
-    own."""
+    """Detects a leader that truncates its own log. Only a leader can cause truncation, and each term has only one."""
 
     id = "S4"
     statement = "A server never cuts its log off in a term that it leads or has led."
@@ -104,7 +108,7 @@ class LeaderAppendOnly(Property):
 
 
 class LeaderCompleteness(Property):
-    """Only the last committed entry is looked up; S3 covers the entries before it."""
+    """Checks only the last committed entry, because S3 covers the entries before it."""
 
     id = "S5"
     statement = "A leader's log has every entry that was committed in an earlier term."
@@ -124,7 +128,7 @@ class LeaderCompleteness(Property):
         if server.leads != server.term or raft.led <= server.term or index <= raft.last:
             return
         term = server.term_at(index)
-        for other in self.world.chronicle.replicas.values():  # an old leader commits while a later one exists already
+        for other in self.world.chronicle.replicas.values():  # An old leader commits after a newer one was elected.
             if other.raft is raft and other.leads > server.term and term is not None and not other.has(index, term):
                 self._lacks(other, other.leads, index, term)
 
@@ -133,8 +137,10 @@ class LeaderCompleteness(Property):
 
 
 class StateMachineSafety(Property):
-    """Compares with the first entry committed at each index. A server that truncates its own committed entries is
-    reported too, as its clients have seen them."""
+    """Compares each commit with the first entry committed at that index.
+
+    A server that truncates its own committed entries is also reported, because its clients have seen them.
+    """
 
     id = "S6"
     statement = "All servers commit the same entry at an index, and none cuts off what it has committed."
@@ -150,8 +156,10 @@ class StateMachineSafety(Property):
 
 
 class QuorumLog(Property):
-    """Judged when a leader commits, by the configuration in force. Needs the events of all files in order of time.
-    Copies that a faulty disk has lost are counted as before."""
+    """Checks each commit by a leader against its active configuration. This requires chronologically ordered events.
+
+    Copies that a faulty disk has lost still count.
+    """
 
     id = "S7"
     statement = "When a leader commits an entry, a majority of its configuration has it in its log."
@@ -176,7 +184,7 @@ class QuorumLog(Property):
 
 
 class UpToDateVote(Property):
-    """Judged when the vote is given, if the candidate counts the voter as a member. Needs events in order of time."""
+    """Checks each vote for a candidate whose configuration includes the voter. This requires ordered events."""
 
     id = "S8"
     statement = "A server votes only for a candidate whose log has all that the voter knows to be committed."
@@ -193,8 +201,11 @@ class UpToDateVote(Property):
 
 
 class Monotone(Property):
-    """A machine that loses its power may forget a commit index, which raft.c writes without waiting, but no term that
-    others could know. Servers whose disk was put back, wiped, or lied about syncs are excused."""
+    """Checks that a server's term and commit index never decrease.
+
+    A power failure may lose a commit index, because raft.c does not wait for its sync. It must not lose a term that
+    peers could know. Servers whose disk was restored, was wiped or ignored syncs are exempt.
+    """
 
     id = "S9"
     statement = "A server's term and commit index never fall, also not by a restart, and its log reaches its commit."
@@ -235,8 +246,11 @@ class Monotone(Property):
 
 
 class OneChange(Property):
-    """A leader writes the next configuration just before the record that commits the previous one (raft.c,
-    raft_update_commit_index), so that record must come next in its file."""
+    """Checks that at most one configuration is uncommitted.
+
+    A leader writes the next configuration just before the record that commits the previous one
+    (raft_update_commit_index in raft.c). That commit must therefore be the next record in its file.
+    """
 
     id = "S10"
     statement = "A leader appends a configuration only when the one before it in its log is committed."
@@ -266,8 +280,7 @@ class OneChange(Property):
 
 
 class OwnTerm(Property):
-    """OVSDB does not ensure this, so it is asked only of the kicks of a procedure that promises it, as the guarded one
-    does."""
+    """Applies only to procedures that promise this, such as the guarded one, because OVSDB does not enforce it."""
 
     id = "S11"
     statement = "A change of membership is asked only of a leader that has committed an entry of its own term."
@@ -283,8 +296,10 @@ class OwnTerm(Property):
 
 
 class QuorumOverlap(Property):
-    """Judged when a server becomes leader and when a leader appends a configuration. A leader of an older term is left
-    out, as it can't commit any more."""
+    """Checks quorum overlap when a server becomes leader and when a leader appends a configuration.
+
+    Leaders of older terms are skipped, because they can no longer commit.
+    """
 
     id = "S12"
     statement = "Every majority of a leader's configuration meets every majority of the last committed one."
@@ -301,8 +316,8 @@ class QuorumOverlap(Property):
         self, server: ServerHistory, index: int, servers: Mapping[str, str], before: Mapping[str, str]
     ) -> None:
         if server.leads != server.term or server.raft.settled_at >= index:
-            return  # an old leader; or its file is read later than the others'
-        if server.configured > server.commit:  # written with the record that commits the one before (S10)
+            return  # The server is not the current leader, or its file is being read after those of its peers.
+        if server.configured > server.commit:  # Defer the check until the previous one is committed (see S10).
             self._waits[server.database, server.sid] = servers
         else:
             self._meets(server, servers)
@@ -315,7 +330,10 @@ class QuorumOverlap(Property):
             self._meets(server, waiting, servers)
 
     def _meets(self, server: ServerHistory, servers: Mapping[str, str], last: Mapping[str, str] | None = None) -> None:
-        """``last``: the configuration that is just being committed."""
+        """Check that quorums of ``servers`` overlap those of the committed configuration, or of ``last`` if given.
+
+        ``last`` is a configuration that is being committed now.
+        """
         settled = last or server.raft.settled
         if not settled or not servers or server.raft.settled_term > server.term:
             return
@@ -339,8 +357,11 @@ class ChangeSize(Property):
 
 
 class FreshIds(Property):
-    """A server that lost its file and gets its old id from a saved header is allowed as long as that id is configured.
-    Statuses show four digits of an id, so the address is compared as well."""
+    """Detects the reuse of a removed server ID.
+
+    A server that lost its file may reuse its ID from a saved header while that ID is still configured. Statuses show
+    only four digits of an ID, so the address is also compared.
+    """
 
     id = "S14"
     statement = "A server id that a committed configuration has taken out is never configured again."
@@ -375,7 +396,7 @@ class FreshIds(Property):
 
 
 class OneClusterId(Property):
-    """Judged at every event and look, because a second cluster that is gone at the end may have taken writes."""
+    """Checks throughout the run, because a second cluster may accept writes and disappear before the end."""
 
     id = "S15"
     statement = "All servers of a database that have joined have the same cluster id, and none changes its own."
@@ -383,7 +404,7 @@ class OneClusterId(Property):
 
     def begin(self) -> None:
         self._anew: set[Database] = set()
-        """Databases that the operator has founded anew, from a copy: ovsdb(7), permanent loss of a quorum."""
+        """The databases that the operator has bootstrapped from a copy (ovsdb(7), permanent loss of a quorum)."""
 
     def on_act(self, act: Act) -> None:
         if act.what == "found_cluster" and act.own and act.database is not None:
@@ -416,7 +437,7 @@ class OneClusterId(Property):
 
 
 def wrong(view: ClusterView, known: frozenset[str] = frozenset()) -> list[str]:
-    """A text for each database with several ids, but for the ids that are ``known``."""
+    """Return a message for each database that has several cluster IDs, ignoring the ``known`` IDs."""
     found = []
     for database in DATABASES:
         ids = sorted({s.cluster_id for _, s in view.statuses(database) if s.cluster_id is not None} - known)
@@ -426,7 +447,7 @@ def wrong(view: ClusterView, known: frozenset[str] = frozenset()) -> list[str]:
 
 
 class OneBootstrap(Property):
-    """Manual recovery creates it anew, but stops every old server before (ovsdb(7))."""
+    """Allows a second bootstrap only after all old servers have stopped, as in a manual recovery (ovsdb(7))."""
 
     id = "S16"
     statement = "A database is created once, unless all its servers have been stopped first."
@@ -434,10 +455,10 @@ class OneBootstrap(Property):
 
     def begin(self) -> None:
         self._anew: set[Database] = set()
-        """Databases that the operator has founded anew, from a copy."""
+        """The databases that the operator has bootstrapped from a copy."""
 
     def on_act(self, act: Act) -> None:
-        """Files do not tell when their server has stopped; the act's view does."""
+        """Check a bootstrap against the action's view, because files do not record when their server stopped."""
         if act.what != "found_cluster" or act.database is None:
             return
         self._anew.add(act.database)
@@ -457,15 +478,15 @@ class OneBootstrap(Property):
 
 
 RESTORE_TAKES = 30.0
-"""Cluster seconds within which a backup has taken the place of all rows."""
+"""Cluster seconds allowed for a restore to replace all rows."""
 
 
 class NoLostWrite(Property):
-    """A write without an answer may be there or not, and more than once (OVSDB is at-least-once).
+    """Checks that acknowledged writes are durable.
 
-    A follower that has not got its leader's log yet is late, which is a matter of L1. The leader, and every server with
-    its log, must serve all rows. Rows that clients have written to a cluster that is given up are not merged: they must
-    be in a file that was set aside.
+    An unacknowledged write may be applied any number of times, including zero (OVSDB is at-least-once). The leader and
+    every caught-up server must serve all acknowledged rows. L1 covers followers that are behind. Rows written to an
+    abandoned cluster are not merged, but must exist in a file that was set aside.
     """
 
     id = "S17"
@@ -473,7 +494,7 @@ class NoLostWrite(Property):
     source = "ovsdb(7) on durability"
 
     def on_act(self, act: Act) -> None:
-        """A backup is put back to lose what is newer. What nb loses, northd deletes from sb."""
+        """Exempt the writes that a restore discards on purpose. northd also deletes from sb the rows that nb loses."""
         if act.what == "restore":
             databases = DATABASES if act.database is Database.NB else (Database.SB,)
             self.world.restored.update(dict.fromkeys(databases, act.at + RESTORE_TAKES))
@@ -495,7 +516,7 @@ class NoLostWrite(Property):
 
 
 def _late(view: ClusterView, database: Database, node: str) -> bool:
-    """Whether the server on ``node`` follows a leader whose log is longer by more than what is being sent."""
+    """Check whether the server on ``node`` is behind its leader by more than the entries that can be in flight."""
     mine = next((status for name, status in view.statuses(database) if name == node), None)
     if mine is None or mine.is_leader:
         return False
@@ -504,8 +525,11 @@ def _late(view: ClusterView, database: Database, node: str) -> bool:
 
 
 class ReadsAdvance(Property):
-    """The lab's client remembers the index of ``_Server`` from its last read and refuses servers that are behind it, as
-    OVN's own clients do (``min_index`` of the IDL)."""
+    """Checks that reads are monotonic.
+
+    Like OVN's clients (``min_index`` in the IDL), the lab's client remembers the ``_Server`` index of its last read and
+    rejects servers with a lower index.
+    """
 
     id = "S18"
     statement = "A client that refuses servers behind its last index never misses a row that it has read before."
@@ -514,8 +538,9 @@ class ReadsAdvance(Property):
     def at_end(self, end: EndState) -> Iterable[str]:
         regressions = end.history.regressions if end.history is not None else ()
         for database in DATABASES:
-            restored = self.world.restored.get(database, 0.0)  # what was read before is meant to be gone
-            apart = frozenset[str]().union(*self.world.given_up(end.view, database).values())  # these are not merged
+            restored = self.world.restored.get(database, 0.0)  # A restore discards earlier rows on purpose.
+            # Rows of an abandoned cluster are not merged.
+            apart = frozenset[str]().union(*self.world.given_up(end.view, database).values())
             own = [one for one in regressions if one.database is database and one.row not in apart]
             missed = [one for one in own if one.seen >= restored]
             if missed:
@@ -524,7 +549,7 @@ class ReadsAdvance(Property):
 
 
 class IndependentDatabases(Property):
-    """Judged when a procedure calls itself done, at that moment: two clusters, two kicks, two joins."""
+    """Checks both databases when a procedure reports success. They are separate clusters, changed separately."""
 
     id = "S19"
     statement = "When a procedure calls itself done, the change is made in nb and in sb, each as its own servers say."
@@ -549,4 +574,4 @@ RAFT: tuple[type[Property], ...] = (
     *(UpToDateVote, Monotone, OneChange, OwnTerm, QuorumOverlap, ChangeSize, FreshIds, OneClusterId, OneBootstrap),
     *(NoLostWrite, ReadsAdvance, IndependentDatabases),
 )
-"""S1 to S19."""
+"""The properties S1 to S19."""

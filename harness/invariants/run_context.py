@@ -1,4 +1,4 @@
-"""What all properties of one run share: the time, the raft history, the procedure, and the faults so far."""
+"""The state that all properties of a run share: the time, the Raft history, the procedure and the faults so far."""
 
 from __future__ import annotations
 
@@ -9,25 +9,25 @@ from harness.cluster import DATABASES, ClusterView, Database, health
 from harness.invariants.ghost_state import GhostState
 
 AFTERMATH = 180.0
-"""Cluster seconds after a fault in which the kubelet may still restart other servers, because their probes failed while
-there was no majority."""
+"""Cluster seconds after a fault during which the kubelet may restart other servers whose probes failed without quorum.
+"""
 
 
 def strangers(view: ClusterView) -> frozenset[str]:
-    """Ids of the clusters in ``view`` beside the one that counts: a node without files may have founded one."""
+    """Return the non-authoritative cluster IDs in ``view``. A node without files may have bootstrapped a cluster."""
     told = [(view.cluster_id(database), s.cluster_id) for database in DATABASES for _, s in view.statuses(database)]
     return frozenset(other for right, other in told if other is not None and other != right)
 
 
 def divided(view: ClusterView) -> frozenset[str]:
-    """Ids of all clusters of a database whose servers belong to several."""
+    """Return all cluster IDs of each database whose servers belong to more than one cluster."""
     told = [{s.cluster_id for _, s in view.statuses(database) if s.cluster_id is not None} for database in DATABASES]
     return frozenset[str]().union(*(clusters for clusters in told if len(clusters) > 1))
 
 
 @dataclass(slots=True)
 class RunContext:
-    """The procedure that is judged, what faults have done to the cluster, and how the cluster was at the beginning."""
+    """The procedure under test, the effects of the faults, and the initial state of the cluster."""
 
     leaves: str = ""
     """The address that the procedure removes, if any."""
@@ -36,68 +36,66 @@ class RunContext:
     gated: bool = False
     """Whether the procedure promises to wait for an entry of the leader's own term (S11)."""
     waived: bool = False
-    """Whether the operator accepts that a small cluster has no majority while a member restarts."""
+    """Whether the operator accepts that a small cluster loses quorum while a member restarts."""
     own_term: bool = False
-    """Has no effect; released programs set it."""
+    """Unused. It is kept because code written for earlier releases sets it."""
     forgiven: frozenset[str] = frozenset()
-    """Hosts that faults have hit."""
+    """The hosts that faults have affected."""
     forgetful: set[str] = field(default_factory=set)
-    """Nodes whose servers forget: the disk was wiped or put back, or lied about syncs."""
+    """The nodes that may have lost data, for example because the disk was wiped, was restored or ignored syncs."""
     put_back: dict[str, float] = field(default_factory=dict)
-    """Node -> when it last got old files."""
+    """The time at which each node's old files were last restored."""
     taken_out: set[str] = field(default_factory=set)
-    """Addresses that a second operator has removed by the whole procedure."""
+    """The addresses that a second operator has removed with a complete procedure."""
     disturbed: float = -1.0
-    """The end of the last fault; -1 if there was none."""
+    """The time at which the last fault ended, or -1 if there was no fault."""
     hits: list[bool] = field(default_factory=list)
     """For each fault of the case, whether it had an effect."""
     restored: dict[Database, float] = field(default_factory=dict)
-    """Database -> until when writes may be gone, because a backup was put back."""
+    """The time until which each database's writes may be missing, because a backup was restored."""
     strangers: frozenset[str] = frozenset()
-    """Ids of clusters that were there at the beginning beside the right one."""
+    """The IDs of the non-authoritative clusters that existed at the start."""
     divided: frozenset[str] = frozenset()
-    """Ids of all clusters of a database that had several at the beginning. A recovery keeps one and gives the others
-    up."""
+    """All cluster IDs of each database that had several at the start. A recovery keeps one and abandons the others."""
     rivals: frozenset[str] = frozenset()
-    """Ids of servers that led at the beginning beside the leader, in its term."""
+    """The IDs of the servers that were additional leaders in the leader's term at the start."""
     set_aside: Callable[[Database, frozenset[str]], Mapping[str, frozenset[str]]] | None = None
-    """Gives the rows of these clusters that lie in renamed files, by file; None where files can't be read."""
+    """Returns the given clusters' rows in each renamed file. It is None if the backend cannot read files."""
     last_copies: dict[Database, frozenset[str]] = field(default_factory=dict)
-    """The rows that servers of a database without a majority held at the beginning."""
+    """The rows that the servers of each database without quorum held at the start."""
     copies: Callable[[Database], Iterable[frozenset[str]]] | None = None
-    """Gives the rows of every file of a database on some disk; None where files can't be read."""
+    """Returns the rows in each file of a database, on any disk. It is None if the backend cannot read files."""
     ordered: bool = False
-    """Whether the raft events of all files come in order of time."""
+    """Whether the Raft events of all files arrive in chronological order."""
     at: float = 0.0
-    """The time of the evidence that is being judged, in cluster seconds."""
+    """The time of the event that is being checked, in cluster seconds."""
     excused_until: float = -1.0
-    """Until then a lost majority may come from a fault."""
+    """The time until which a quorum loss is attributed to a fault."""
     broken_raft: set[Database] = field(default_factory=set)
     """Databases in which a raft property is known to be violated."""
     hear: Callable[[float, str], None] = lambda _at, _words: None
-    """Called with the time and the words of an event for the story."""
+    """A callback that receives the time and the message of each entry for the event log."""
     chronicle: GhostState = field(default_factory=GhostState)
 
     @property
     def disturbed_lately(self) -> bool:
-        """Whether a fault began or ended so recently that not everything need be in order again."""
+        """Whether a fault started or ended so recently that the cluster may not have recovered yet."""
         return self.disturbed >= 0 and self.at - self.disturbed < AFTERMATH
 
     def given_up(self, view: ClusterView, database: Database) -> Mapping[str, frozenset[str]]:
-        """Rows of clusters that were there at the beginning and are no more in ``view``, by the file in which they
-        are."""
+        """Return the rows of the clusters that existed at the start and have since been abandoned, by file."""
         clusters = self.divided - {view.cluster_id(database) or ""}
         return self.set_aside(database, clusters) if clusters and self.set_aside is not None else {}
 
     def happened(self, at: float, words: str) -> None:
-        """Something bad that a story should tell."""
+        """Add a problem to the event log."""
         self.hear(at, words)
 
     def excuse(self, at: float) -> None:
-        """Excuse losses in the time after ``at``, the moment of a fault."""
+        """Exempt quorum losses for :data:`AFTERMATH` seconds after a fault at ``at``."""
         self.excused_until = max(self.excused_until, at + AFTERMATH)
 
     def begins_with(self, view: ClusterView) -> None:
-        """Note what is wrong before the procedure does anything."""
+        """Record the extra clusters and leaders that exist before the procedure starts."""
         self.strangers, self.divided = strangers(view), divided(view)
         self.rivals = frozenset(one.server_id for database in DATABASES for _, one in health.rivals(view, database))

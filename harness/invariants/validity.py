@@ -1,4 +1,4 @@
-"""Whether a run proves anything: what has to be true of the models, the files and the faults."""
+"""Properties that check whether a run is a valid test: the model matches the files, and the faults had an effect."""
 
 from __future__ import annotations
 
@@ -26,18 +26,20 @@ WORDS = (
     (r'is named ".*" but .* is named', "M1"),
     (r"all logs are empty", "M1"),
 )
-"""What ``ovsdb-tool check-cluster`` complains of (ovsdb/ovsdb-tool.c, do_check_cluster), and the property that it is
-about; M1 for a file, rather than raft. Some messages are no complaints, and the exit code is 0: a log that was
-truncated in order, a server that left, one that has not joined."""
+"""Maps the errors of ``ovsdb-tool check-cluster`` (do_check_cluster in ovsdb/ovsdb-tool.c) to property IDs.
+
+M1 is used for errors about a file instead of Raft. Some other messages are informational and come with exit code 0: a
+regular log truncation, a server that has left, and a server that has not joined.
+"""
 
 
 def meant(text: str) -> str:
-    """The id of the property that a complaint is about; M1 if its words are not known."""
+    """Return the ID of the property that a ``check-cluster`` error violates, or M1 if the error is unknown."""
     return next((identity for pattern, identity in WORDS if re.search(pattern, text, re.DOTALL)), "M1")
 
 
 class ModelValidity(Property):
-    """That every event of a real run is possible in fake_raft is checked elsewhere (tests/conformance/histories)."""
+    """Validates the files. tests/conformance/histories checks that fake_raft allows every event of a real run."""
 
     id = "M1"
     statement = "Every file is a history that the model has, and ovsdb-tool's check-cluster finds in it what we find."
@@ -45,7 +47,7 @@ class ModelValidity(Property):
     grade = Grade.RUN
 
     def on_strange(self, server: ServerHistory, text: str) -> None:
-        if server.source.node not in self.world.forgetful:  # a full disk leaves gaps in a file
+        if server.source.node not in self.world.forgetful:  # A full disk leaves gaps in a file.
             self.broken(f"{server.words}: {text}", server.database)
 
     def at_end(self, end: EndState) -> Iterable[str]:
@@ -54,7 +56,7 @@ class ModelValidity(Property):
 
 
 class FaultEffect(Property):
-    """Such a run is void: it counts neither as passed nor as failed."""
+    """Invalidates a run in which no fault had an effect. Such a run neither passes nor fails."""
 
     id = "M2"
     statement = "At least one of the faults that were asked for changed something."
@@ -67,4 +69,4 @@ class FaultEffect(Property):
 
 
 META: tuple[type[Property], ...] = (ModelValidity, FaultEffect)
-"""M1 and M2: whether a run says anything at all."""
+"""The properties M1 and M2, which check that a run is a valid test."""

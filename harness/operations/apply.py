@@ -1,4 +1,4 @@
-"""Runs a plan on a real cluster: checks permissions, takes the lock, builds the plan and has it confirmed."""
+"""Run a plan on a real cluster: check permissions, take the lock, build the plan and request confirmation."""
 
 from __future__ import annotations
 
@@ -47,9 +47,9 @@ PASSING = (
     "no-connection",
     access.EXEC_FAILED,
 )
-"""Checks that refuse a plan for what may be over in a moment."""
+"""The IDs of the checks whose refusals may be transient."""
 SETTLES_IN = 90.0
-"""Seconds that a resumed run waits until the checks of :data:`PASSING` are over."""
+"""Seconds that a resumed run waits for the refusals in :data:`PASSING` to clear."""
 
 RESTART_BACKOFF = 300.0
 """The longest restart back-off in seconds. A resumed run waits this much longer for a member that it added."""
@@ -129,15 +129,18 @@ class Session:
                     say(f"a key of ours may be left, which disturbs nobody; to remove it: {by_hand}")
         if executor.api.changed or outcome.error is None:
             self.lock.note(_ended(record, outcome))
-        else:  # it has changed nothing: what an earlier run has left stands
+        else:  # The run changed nothing, so restore the records of the earlier runs.
             self.lock.remember(before)
         return outcome
 
     def _confirmed(
         self, wanted: Wanted, saved: Plan | None, patience: float, until: str
     ) -> tuple[ClusterView, Plan, RunControl, list[str]]:
-        """The plan to which the operator has agreed. After a run was cut off, the rollout may go on and take pods away
-        while the operator reads; so with ``patience`` the plan is made anew until it is still the right one."""
+        """Build the plan and request confirmation.
+
+        After an interrupted run, the rollout may continue to delete pods while the operator reads the plan. If
+        ``patience`` is set, the plan is therefore rebuilt after confirmation, and confirmed again if it has changed.
+        """
         callbacks, say = self._callbacks, self._callbacks.on_message
         while True:
             view, made, files = self._planned(wanted, saved, patience)
@@ -151,7 +154,7 @@ class Session:
                 raise DryRunFinished([*made.refusals, *probes, *try_out(self.executor, made)])
             made = replace(made, checks=(*made.checks, *(check for check in probes if check.verdict == REFUSED)))
             control = RunControl(made, self._settings.conditions, say, callbacks.confirm_step)
-            # What a run that was cut off has left apart is what its rest mends: no warning, and nothing to type.
+            # The remaining steps fix the drift that an interrupted run left, so do not warn about it.
             shown = [check for check in made.checks if not patience or check.id != "DRIFT"]
             is_confirmed = callbacks.confirm(Proposal(replace(made, checks=tuple(shown)), self.executor, until))
             if not is_confirmed and not made.refusals:  # The runner rejects a refused plan, with its reasons.
@@ -176,7 +179,8 @@ class Session:
         deadline, told = self.executor.now() + patience, False
         while True:
             files = cache(self.executor.files)
-            for _ in range(2):  # files are read after the look: with later writes they seem to be ahead of the leader
+            # Retry once. Files are read after the poll, so new writes can make them appear ahead of the leader.
+            for _ in range(2):
                 view = with_backups(self._known_view(wanted, deadline), self.lock.runs)
                 made = plan_anew(wanted, saved, view, files, self.executor.installation.uid)
                 if all(check.id != "LAST-COPY" for check in made.refusals):
@@ -225,14 +229,14 @@ def prepare(executor: KubernetesExecutor, run_id: str, say: Callable[[str], None
 
 
 def check_release(plan: Plan, view: ClusterView) -> None:
-    """Checks for the documented procedure, which has none of its own, before it runs on a real cluster.
+    """Run safety checks before a plan runs on a real cluster, because the documented procedure has none of its own.
 
-    Raises Refused for every condition that the plan does not mend, and for a plan that kicks a server before NODE_IPS
-    is changed on a release whose start script then deletes the database, or takes away a label that the platform gives
-    back.
+    Raise :class:`Refused` for a blocking finding that the plan does not fix, or an unmet assumption of the plan. Also
+    refuse to remove a label that the platform restores, or to kick before updating NODE_IPS on a release that then
+    deletes the database.
     """
     own = [target.address for target in (plan.old, plan.new) if target is not None]
-    unchecked = not plan.checks and plan.verb != "recover"  # that mends what forbids other plans
+    unchecked = not plan.checks and plan.verb != "recover"  # A recovery fixes the findings that block other plans.
     for finding in forbidding(view, own) if unchecked else ():
         check = finding.check
         raise Refused(f"{check.id}: {check.seen}", why=check.why, todo=check.brief)
@@ -264,11 +268,14 @@ def _ended(record: RunRecord, outcome: Outcome) -> RunRecord:
 
 # -- --dry-run=server -------------------------------------------------------------------------------------------------
 TRIED = (Label, Unlabel, Scale, SetEnv, SetMinReadySeconds, PauseRollout)
-"""Steps that are one patch of an object. The others delete pods, or ask ovsdb-servers, which have no dry run."""
+"""The steps that consist of one patch. Other steps delete pods or call ovsdb-server, and are not dry-run."""
 
 
 def try_out(executor: KubernetesExecutor, plan: Plan) -> list[Check]:
-    """What the API server says to each patch, none of which is made. Admission, quotas and permissions count."""
+    """Dry-run the plan's patches and return one check per step tried.
+
+    The API server enforces admission control, quotas and RBAC.
+    """
     checks = []
     with executor.dry_run():
         for number, step in enumerate(plan.steps, 1):

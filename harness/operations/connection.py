@@ -1,4 +1,4 @@
-"""Identifies a real cluster, connects to it, and reads its lock and database files."""
+"""Identify a real cluster, connect to it, and read its lock and database files."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from harness.executors.kube.lease import Holder
 
 LOOKED_INTO = 12
-"""Most nodes whose directory a read-only command lists without being asked: each needs a command in a pod."""
+"""The maximum number of nodes whose directory a read-only command lists by default. Each requires a pod exec."""
 
 
 @dataclass(frozen=True)
@@ -50,14 +50,14 @@ def words(executor: KubernetesExecutor) -> str:
 
 
 def lock_of(executor: KubernetesExecutor) -> tuple[Holder | None, tuple[RunRecord, ...]]:
-    """The holder of the cluster's lock, or its last one, and the runs that the cluster remembers, the latest last."""
+    """Return the current or most recent holder of the lock, and the recorded runs from oldest to newest."""
     from harness.executors.kube import lease
 
     return lease.look(executor.api, executor.installation.namespace)
 
 
 def files(executor: KubernetesExecutor, view: ClusterView) -> dict[str, NodeFiles]:
-    """The files on the nodes, those of ovn-central first, as far as a running pod there can see them."""
+    """Inspect the files on up to :data:`LOOKED_INTO` nodes, ovn-central's first, using pods that already run there."""
     pods = {pod.node for pod in view.pods_of(CENTRAL)}
     key = view.label[0]
     wanted = [node.name for node in view.nodes if node.name in pods or key in node.labels]

@@ -1,4 +1,4 @@
-"""Runs a plan in a lab or on a cluster, and keeps its traces. In a lab a client writes all the time."""
+"""Run a plan in a lab or on a real cluster and record its progress. In a lab, a client writes throughout the run."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class Target:
-    """Where a plan runs: the executor, the backend's name, a description for people, and a real cluster's lock."""
+    """The target of a run: its executor, backend name, human-readable description and, for a real cluster, lock."""
 
     executor: LabExecutor
     backend: str
@@ -40,9 +40,9 @@ class Target:
 
 
 def run(lab: Target, plan: Plan, journal: FileJournal, reporter: Reporter, pace: Pace, control: RunControl) -> Outcome:
-    """Run ``plan`` and judge the end; an error that ends it is in the outcome's ``error``.
+    """Run ``plan`` and check the end state. An error that ends the run is returned in the outcome's ``error``.
 
-    After a refused plan nothing is judged, and a real cluster only when the plan is done.
+    The end state is not checked if the plan has refusals. On a real cluster, it is only checked if the plan completed.
     """
     began, started, recorder = utc_now(), lab.executor.now(), Recorder(journal.note)
     client = lab.executor.client() if Capability.CLIENT in lab.executor.capabilities and not plan.refusals else None
@@ -78,7 +78,7 @@ def run(lab: Target, plan: Plan, journal: FileJournal, reporter: Reporter, pace:
                 settle(session)
             if not isinstance(error, Interrupted):
                 evidence.statuses("after", recorder.view)
-        except OvnswapError as failed:  # the client could not begin, or the last look failed
+        except OvnswapError as failed:  # The client failed to start, or the final poll failed.
             error = failed
         finally:
             history = client.stop() if client is not None else None
@@ -109,13 +109,15 @@ _ELSEWHERE = "--journal PATH writes it elsewhere"
 
 
 class RunJournal(FileJournal):
-    """A journal that stops the run when it can't be written: at once before the first step, later at the next safe
-    point."""
+    """A journal that stops the run if it cannot be written.
+
+    Before the first step, the run stops immediately. Afterwards, it stops at the next safe point.
+    """
 
     control: RunControl | None = None
 
     def __init__(self, path: Path, say: Callable[[str], None]) -> None:
-        """Raises :class:`BadInput` if it can't be written."""
+        """Open the journal. Raise :class:`BadInput` if it is not writable."""
         self._say = say
         try:
             super().__init__(path, self._complain)

@@ -1,4 +1,4 @@
-"""Runs that are over or were cut off: what they were, from the cluster's memory, a journal, or the cluster itself."""
+"""Reconstruct finished and interrupted runs from the cluster's run records, a journal, or the cluster's state."""
 
 from __future__ import annotations
 
@@ -25,11 +25,11 @@ if TYPE_CHECKING:
 Event = Mapping[str, Any]
 
 BY_SCRIPT = "sh plan.sh"
-"""The command of runs that a plan's script has recorded."""
+"""The ``command`` value in the records that a plan's script writes."""
 
 
 def reverse(record: RunRecord, accept_stall: bool = False) -> Wanted:
-    """What leads back to the members that there were before. Raises :class:`BadInput` if nothing does."""
+    """Return the request that restores the previous membership. Raise :class:`BadInput` if there is no rollback."""
     if not has_way_back(record.verb, record.node):
         why = "it changes no members for others, and makes a database whole again"
         if record.verb in CHANGES:
@@ -41,30 +41,30 @@ def reverse(record: RunRecord, accept_stall: bool = False) -> Wanted:
 
 
 def describe(record: RunRecord) -> str:
-    """Which run it was, and how far it came."""
+    """Format a run's request, origin and last step as one line."""
     by = f", run {record.run_id} by {record.who} on {record.host}, since {record.began}" if record.run_id else ""
     at = f", at step {record.step}" if record.step else ""
     return clean(f"{record.words}{by}{at}")
 
 
 def ways_on(record: RunRecord) -> str:
-    """What may be typed after a run that has stopped half-way."""
+    """Return the commands that resume or roll back an incomplete run."""
     option = procedure_option(record.procedure)
     back = f", ovnswap abort --back{option} goes back" if has_way_back(record.verb, record.node) else ""
     return f"ovnswap resume{option} goes on{back}"
 
 
 def looked_at(executor: KubernetesExecutor) -> tuple[ClusterView, dict[str, NodeFiles]]:
-    """The cluster with the backups that it remembers, and the files on its nodes."""
+    """Return a view of the cluster that includes its recorded backups, and the files on its nodes."""
     view = executor.view()
     files = connection.files(executor, view)
     if any(ahead(view, database, all_copies(view, files)) for database in DATABASES):
-        view = executor.view()  # a file has the writes since the first look, too
+        view = executor.view()  # Poll again, because the files include writes made after the first poll.
     return with_backups(view, connection.lock_of(executor)[1]), files
 
 
 def change_on(executor: KubernetesExecutor, view: ClusterView) -> Change | None:
-    """The run that is at work on this cluster, or the one that has left something to do."""
+    """Return the change that is in progress or unfinished on this cluster, or None."""
     holder, runs = connection.lock_of(executor)
     if holder is not None and holder.at_work:
         known = next((record for record in runs if record.run_id == holder.run_id), None)
@@ -75,7 +75,8 @@ def change_on(executor: KubernetesExecutor, view: ClusterView) -> Change | None:
     record = run_record.unfinished(runs)
     if record is None:
         return None
-    if record.command == BY_SCRIPT and record.state == RUNNING:  # it holds no lock, so nothing tells that it has ended
+    # The script holds no lock, so there is no way to detect that it has exited.
+    if record.command == BY_SCRIPT and record.state == RUNNING:
         step = record.step.partition("/")[0]
         more = f"or, if it has ended there without a word:  {BY_SCRIPT} {step}"
         return Change(describe(record), f"look at the terminal in which {BY_SCRIPT} runs", (more,), live=True)
@@ -85,7 +86,7 @@ def change_on(executor: KubernetesExecutor, view: ClusterView) -> Change | None:
         plan = (make_reference_plan if option else make)(Wanted.of(record), view, executor.files)
         waited = (step for step in plan.steps if step.read_only and f" for {step.title}: " in record.said)
         goes_on = not plan.refusals and not any(step.pending(view) for step in waited)
-    except NothingToDo:  # somebody has finished it by hand meanwhile
+    except NothingToDo:  # The change has since been completed manually.
         return None
     except OvnswapError:
         goes_on = False
@@ -98,7 +99,7 @@ def change_on(executor: KubernetesExecutor, view: ClusterView) -> Change | None:
 def last_left(work: Session) -> RunRecord:
     """Return the run to resume or roll back. Raises :class:`NothingToDo` if the cluster has recorded none."""
     record = run_record.unfinished(work.lock.runs)
-    # status hides an open run that has no work left. Once other runs have followed it, the operator cannot mean it.
+    # ``status`` hides an open run with no work left. If later runs exist, the operator cannot be referring to it.
     if record is not None and record != work.lock.runs[-1] and _has_no_work_left(record, work.executor):
         record = None
     if record is None:
@@ -115,8 +116,11 @@ def _has_no_work_left(record: RunRecord, executor: KubernetesExecutor) -> bool:
 
 
 def record_in(path: Path, uid: str | None = None) -> RunRecord:
-    """The last run of a journal. Raises :class:`BadInput` if it can't be read, or does not say what the run was, and
-    PlanStale if that was on another cluster than ``uid``."""
+    """Return the record of the last run in a journal.
+
+    Raise :class:`BadInput` if the journal is unreadable or does not identify the run's nodes. Raise :class:`PlanStale`
+    if the run was on a cluster other than ``uid``.
+    """
     events = read_events(path)[0]
     there = next((event.get("cluster") for event in reversed(events) if event["event"] == "run"), None)
     if uid and there and there != uid:
@@ -133,11 +137,11 @@ _NEEDED = {
     "server": {"at", "database", "node", "host", "role", "term", "sid", "members"},
     "margin": {"at", "database", "servers"},
 }
-"""The keys that an event has in every release; a line that lacks one was cut or edited."""
+"""The keys that these events have in every release. A line without one of them was truncated or edited."""
 
 
 def read_events(path: Path) -> tuple[list[dict[str, Any]], int]:
-    """A journal's events, and how many of its lines are cut. Raises :class:`BadInput` if it is none."""
+    """Return a journal's events and its number of invalid lines. Raise :class:`BadInput` if it is not a journal."""
     try:
         events, broken = journal.read(path)
     except OSError as error:
@@ -150,15 +154,17 @@ def read_events(path: Path) -> tuple[list[dict[str, Any]], int]:
 
 
 def last_record(events: Sequence[Event], path: Path, untold: Event = MappingProxyType({})) -> RunRecord | None:
-    """The record of the last run in a journal's ``events``. None if no run was begun, or if neither the journal nor the
-    defaults in ``untold`` name its nodes."""
+    """Return the record of the last run in a journal's ``events``.
+
+    Return None if no run started, or if neither the journal nor the defaults in ``untold`` identify its nodes.
+    """
     starts = [index for index, event in enumerate(events) if event["event"] == "run"]
     if not starts:
         return None
     begun, after = events[starts[-1]], events[starts[-1] + 1 :]
     usual = {"run_id": path.parent.name, "journal": str(path), "began": begun.get("time", "")}
     given = {**usual, **untold, **begun}
-    if "verb" not in begun:  # in journals of the first release, the steps that move the label tell the nodes
+    if "verb" not in begun:  # Journals of the first release have no verb, so infer the request from the label steps.
         taken = [event["step"] for event in after if event["event"] == "step" and isinstance(event.get("step"), dict)]
         old = next((str(step["node"]) for step in taken if step.get("step") == "Unlabel"), "")
         new = next((str(step["node"]) for step in taken if step.get("step") == "Label"), "")

@@ -1,4 +1,4 @@
-"""The plan for a cluster as it is now, held against one that was saved, and against a rehearsal."""
+"""Build the plan for the cluster's current state, and validate it against a saved plan and a rehearsal receipt."""
 
 from __future__ import annotations
 
@@ -23,10 +23,11 @@ MAX_RECEIPT_BYTES = 256 * MIB
 def plan_anew(
     wanted: Wanted, saved: Plan | None, view: ClusterView, look: Look, uid: str = "", *, in_lab: bool = False
 ) -> Plan:
-    """The plan for the cluster as it is now, or the ``saved`` one if it still fits.
+    """Return the plan for the cluster's current state, or the ``saved`` plan if it still matches.
 
-    Raises :class:`PlanStale` if the cluster has changed since ``saved`` was made, or is another one by its servers or
-    by ``uid``, the UID of its namespace kube-system. ``in_lab``: a lab like that cluster will do, too.
+    Raise :class:`PlanStale` if the cluster has changed since the plan was saved, or is a different cluster. The cluster
+    is identified by its servers and by ``uid``, the UID of its kube-system namespace. With ``in_lab``, a lab that
+    resembles the cluster is also accepted.
     """
     if saved is not None:
         elsewhere = saved.bound.differs(view, uid) if saved.bound is not None and not in_lab else ""

@@ -51,5 +51,5 @@ class RunSettings:
 
 
 def state_directory() -> Path:
-    """The directory that has a folder for each run of this user on this machine."""
+    """Return the directory that contains one subdirectory for each of this user's runs on this machine."""
     return platformdirs.user_state_path("ovnswap")

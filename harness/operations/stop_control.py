@@ -1,4 +1,4 @@
-"""Stops a run at its next safe point: on a signal, on a condition, or because the operator says so."""
+"""Stop a run at its next safe point because of a signal, a stop condition or the operator's request."""
 
 from __future__ import annotations
 
@@ -25,17 +25,24 @@ GENTLE = {
     signal.SIGTERM: "this process is to end (SIGTERM)",
     signal.SIGHUP: "the terminal was closed",
 }
-"""Signals after which a run goes on to its next safe point, and what they mean."""
+"""The signals that stop a run at its next safe point, and the reason to display for each."""
 
 
 ASK_CLIENT = 0.5
-"""Seconds between two looks at the client's history, unless ``--max-stall`` depends on it."""
+"""The minimum interval between reads of the client's history, in seconds. It does not apply with ``--max-stall``."""
 
 
 @dataclass(frozen=True, slots=True)
 class Conditions:
-    """What ends a run early. ``until``: the number of a step, or words of its title; ``ask``: before each step;
-    ``stall``: seconds that a write may wait; ``no_majority``, ``finding``: whether these count."""
+    """The conditions that stop a run early.
+
+    Attributes:
+        until: The last step to run, given as its number or as part of its title.
+        ask: Whether to request confirmation before each step that changes the cluster.
+        stall: The longest acceptable write stall in seconds, or 0 for no limit.
+        no_majority: Whether to stop if a database loses quorum.
+        finding: Whether to stop if a new blocking finding appears.
+    """
 
     until: str = ""
     ask: bool = False
@@ -45,9 +52,9 @@ class Conditions:
 
 
 class RunControl:
-    """Decides before each step whether the run goes on.
+    """Decides before each step whether the run continues.
 
-    Any thread that has a reason to stop the run calls :meth:`ask`; it is heeded where the cluster may be left.
+    Any thread can call :meth:`ask` to request a stop, which takes effect at the next safe point.
     """
 
     def __init__(
@@ -57,8 +64,11 @@ class RunControl:
         say: Callable[[str], None],
         confirm_step: Callable[[str], bool] | None = None,
     ) -> None:
-        """Raises :class:`BadInput` if ``conditions.until`` matches no step, or if ``conditions.ask`` is set without
-        ``confirm_step``."""
+        """Validate the conditions.
+
+        Raise :class:`BadInput` if ``conditions.until`` matches no step, or if ``conditions.ask`` is set without
+        ``confirm_step``.
+        """
         if conditions.ask and confirm_step is None:
             raise BadInput("cannot ask before each step", why="no confirm_step callback is set", todo="set one")
         self._confirm_step = confirm_step
@@ -77,28 +87,28 @@ class RunControl:
         self._resting: tuple[bool, ...] = ()
         self._known: frozenset[str] | None = None
         self.reason = ""
-        """Why the run is to stop, "" if nobody wants it."""
+        """The reason for the requested stop, or "" if no stop was requested."""
         self.number = 1
-        """The step that is under way."""
+        """The number of the current step."""
         self._bound: Binding | None = None
         self.view: ClusterView | None = None
         """The latest view of the cluster."""
         self.writes = ""
-        """How long the writes of a client have waited, if there is one."""
+        """A summary of the client's write stalls, or "" if there is no client."""
         self._asked = 0.0
         self.gentle = False
-        """Whether the first Ctrl-C only asks, as on a real cluster."""
+        """Whether the first Ctrl-C only requests a stop at a safe point, as it does on a real cluster."""
         self.ends: Callable[[ClusterView], str] | None = None
-        """If set, it alone says whether the run ends, and why."""
+        """An optional callback that replaces the stop conditions. It returns the reason to stop, or "" to continue."""
 
     def ask(self, reason: str) -> None:
-        """Stop at the next safe point. The first reason counts."""
+        """Request a stop at the next safe point. Only the first reason is kept."""
         if not self.reason:
             self.reason = reason
             self._say(f"stopping: {reason}; {self.how_far()}")
 
     def how_far(self) -> str:
-        """Where the run will stop, if it is asked to now."""
+        """Describe where the run would stop if a stop were requested now."""
         at = self.next_rest()
         if at is None:
             return "it stops before its first step" if not self._resting else "it stops when it is done"
@@ -108,11 +118,11 @@ class RunControl:
         return f"the next safe point is after step {at}, {clean(steps[-1].title)} ({len(steps)} to go)"
 
     def next_rest(self) -> int | None:
-        """The step after which the cluster may be left next; None if none comes but the end."""
+        """Return the number of the step after which the next safe point comes, or None if only the end is safe."""
         return next((n for n in range(self.number, len(self._resting)) if self._resting[n]), None)
 
     def stopping(self) -> str:
-        """Where the run will stop, in few words: a narrow terminal must have room for the step, too."""
+        """Describe briefly where the run would stop. The text must fit next to the step in a narrow terminal."""
         at = self.next_rest()
         where = f"after step {at}, {at - self.number + 1} to go" if at is not None else "when it is done"
         if self.reason:
@@ -124,7 +134,7 @@ class RunControl:
         return f"not now: Ctrl-C ends the run {where}"
 
     def members(self) -> str:
-        """How many members were alive at the last look."""
+        """Format the number of live members of each database at the latest poll."""
         if self.view is None:
             return ""
         found = [(db.value, Forecast.of(self.view).of_database(db)) for db in DATABASES]
@@ -133,13 +143,13 @@ class RunControl:
         )
 
     def margins(self, values: Mapping[str, int]) -> None:
-        """Note how many servers of each database may still fail."""
+        """Request a stop if ``no_majority`` is set and a database's margin in ``values`` is negative."""
         gone = [name for name, value in values.items() if value < 0]
         if gone and self.conditions.no_majority:
             self.ask(f"{' and '.join(gone)} has no majority")
 
     def waits(self, client: Client) -> None:
-        """Note how long the client's writes have waited."""
+        """Update the summary of write stalls, and request a stop if they exceed the limit."""
         if time.monotonic() - self._asked < ASK_CLIENT and not self.conditions.stall:
             return
         self._asked, history = time.monotonic(), client.history()
@@ -157,7 +167,8 @@ class RunControl:
     def before(self, number: int, view: ClusterView) -> str:
         """See :class:`harness.runner.runner.Control`."""
         self._bound = self._bound or Binding.of(view)
-        if self.plan.verb != "recover" and (other := self._bound.is_other(view)):  # a recovery makes a new cluster
+        # A recovery bootstraps a new cluster.
+        if self.plan.verb != "recover" and (other := self._bound.is_other(view)):
             todo = "ovnswap status says which cluster has the data, and what to do"
             raise StepFailed(other, why="this is another cluster than at the first step", todo=todo)
         self.number = number

@@ -1,5 +1,4 @@
-"""What is asked for after a change, written into the run's journal: who made it, what every server said of itself
-before and after, and the copies of the databases with their checksums."""
+"""Write audit evidence to a run's journal: the user, each server's status before and after, and backup checksums."""
 
 from __future__ import annotations
 
@@ -16,7 +15,7 @@ from harness.runner.runner import Progress
 
 
 class Evidence:
-    """``note`` writes an event. What the cluster does not tell is left out: no run ends for it."""
+    """Records audit evidence by calling ``note``. Unavailable information is omitted and does not fail the run."""
 
     def __init__(self, executor: Executor, note: Callable[..., None]) -> None:
         self._executor = executor
@@ -24,7 +23,7 @@ class Evidence:
         self._view: ClusterView | None = None
 
     def told(self, progress: Progress, view: ClusterView | None) -> None:
-        """Hear of a step; ``view`` is the latest look."""
+        """Record the evidence for a step's progress event. ``view`` is the latest poll."""
         if progress.kind == "started":
             self._view = view
             if progress.number == 1:
@@ -32,7 +31,7 @@ class Evidence:
                     self._note("identity", user=self._executor.identity())
                 self.statuses("before", view)
         elif progress.kind == "done" and isinstance(step := progress.step, Backup) and Path(progress.text).is_file():
-            # The copy has at least the entries that every member had as it was begun.
+            # The backup contains at least the entries that every member had committed when it started.
             told = [one for _, one in self._view.statuses(step.database)] if self._view is not None else []
             index = min((one.log_end - 1 - one.uncommitted for one in told if one.is_member), default=None)
             with open(progress.text, "rb") as file:
@@ -40,7 +39,7 @@ class Evidence:
             self._note("backup", database=step.database.value, path=progress.text, sha256=digest, index=index)
 
     def statuses(self, when: str, view: ClusterView | None) -> None:
-        """Ask every server that answered at the latest look for its ``cluster/status`` as it prints it."""
+        """Record the raw ``cluster/status`` of each server that responded in ``view``, and the error of the others."""
         for report in view.reports if view is not None else ():
             text = report.error
             if report.status is not None:

@@ -1,4 +1,4 @@
-"""Judges a lab after a run: are both databases in order, is a row lost, do Kubernetes and raft agree?"""
+"""Check the end state of a run: database health, lost rows, and consistency between Kubernetes and Raft."""
 
 from __future__ import annotations
 
@@ -15,15 +15,15 @@ from harness.procedures.plan import Plan
 from harness.runner.session import end_state
 
 SETTLES = 120.0
-"""Cluster seconds that a finished run gets until every server is a voter that has caught up."""
+"""Cluster seconds allowed after a run for every server to become a caught-up voter."""
 
 
 @dataclass(frozen=True, slots=True)
 class EndLooks:
-    """The cluster at the end of a run: members and leader of each database, findings, broken properties. ``apart``:
-    rows of a cluster that was given up, and where they are.
+    """The end state of a run: each database's members and leader, health problems, violations and lost rows.
 
-    ``unchecked``: databases whose rows could not be read, because no live member answered.
+    ``apart`` describes the rows that were written to an abandoned cluster, and where they are stored. ``unchecked``
+    lists the databases whose rows could not be read, because no live member responded.
     """
 
     members: Mapping[str, tuple[str, ...]]
@@ -36,8 +36,10 @@ class EndLooks:
 
 
 def settle(executor: LabExecutor) -> None:
-    """Wait until both databases are in order and ovn-central's pods are Ready, which a pod is not while its servers
-    join; for at most :data:`SETTLES`. A timeout is no error here: :func:`judge` reports what is wrong."""
+    """Wait up to :data:`SETTLES` until both databases are healthy and the ovn-central pods are Ready.
+
+    A pod is not Ready while its servers are joining. A timeout is ignored, because :func:`judge` reports the problem.
+    """
 
     def settled() -> bool:
         view = executor.view()
@@ -57,12 +59,13 @@ def judge(
     *,
     finished: bool,
 ) -> EndLooks:
-    """Judge the end state of a run that ``monitor`` has watched; ``before`` is the cluster at its beginning.
+    """Check the end state of a run that ``monitor`` has observed. ``before`` is the initial state of the cluster.
 
-    An unfinished run is held only to the safety properties, not to the properties of a cluster in order. Without a
-    client's ``history`` lost rows are not looked for."""
+    An unfinished run only has to satisfy the safety properties. Lost rows are only checked if there is a client
+    ``history``.
+    """
     with contextlib.suppress(WaitTimeout):
-        # A follower serves the last rows a moment after they were acknowledged.
+        # Followers apply the last rows shortly after the leader acknowledges them.
         executor.wait(
             lambda: history is None or not [*violations(_end(executor, plan, history), (NoLostWrite,))],
             executor.timing.election,
@@ -88,7 +91,7 @@ def judge(
 
 
 def _apart(end: EndState, monitor: Monitor) -> Iterator[str]:
-    """What clients wrote during the run to a cluster that was given up, where it is, and how to get it back."""
+    """Describe the rows that clients wrote to an abandoned cluster, with their location and how to restore them."""
     if end.history is None:
         return
     for database in DATABASES:

@@ -1,4 +1,4 @@
-"""An executor in front of another one: the base of all that observes or disturbs a run."""
+"""The base class for executor wrappers that observe a run or inject faults into it."""
 
 from __future__ import annotations
 
@@ -13,8 +13,10 @@ T = TypeVar("T")
 
 
 class Action(Generic[T]):
-    """What somebody can do to a cluster, as a value: the call of an executor's ``method``. ``what`` is its name,
-    ``arguments`` are its own; :meth:`on` does it. An executor that judges or disturbs a run sees every change so."""
+    """A call to a mutating executor ``method``, represented as a value that wrappers can inspect.
+
+    ``what`` is the method name, and ``arguments`` are its arguments. :meth:`on` makes the call.
+    """
 
     __slots__ = ("_options", "_ordered", "arguments", "what")
 
@@ -25,7 +27,7 @@ class Action(Generic[T]):
         self.arguments: tuple[object, ...] = (*ordered, *options.values())
 
     def on(self, executor: Executor) -> T:
-        """Do it to the cluster of ``executor``; gives what the executor's method returns."""
+        """Call the method on ``executor`` and return its result."""
         answer: T = getattr(executor, self.what)(*self._ordered, **self._options)
         return answer
 
@@ -34,7 +36,7 @@ class Action(Generic[T]):
 
 
 def _changes(method: Callable[Concatenate[Any, P], T]) -> Callable[Concatenate[ExecutorWrapper, P], T]:
-    """A change: by way of :meth:`ExecutorWrapper.perform`."""
+    """Create a wrapper method that routes the call through :meth:`ExecutorWrapper.perform`."""
 
     def perform(wrapper: ExecutorWrapper, /, *ordered: P.args, **options: P.kwargs) -> T:
         return wrapper.perform(Action(method, *ordered, **options))
@@ -43,7 +45,7 @@ def _changes(method: Callable[Concatenate[Any, P], T]) -> Callable[Concatenate[E
 
 
 def _passes(method: Callable[Concatenate[Any, P], T]) -> Callable[Concatenate[ExecutorWrapper, P], T]:
-    """What changes nothing of the cluster: straight to the inner executor."""
+    """Create a wrapper method that delegates directly to the inner executor."""
 
     def ask(wrapper: ExecutorWrapper, /, *ordered: P.args, **options: P.kwargs) -> T:
         answer: T = getattr(wrapper.inner, method.__name__)(*ordered, **options)
@@ -53,14 +55,17 @@ def _passes(method: Callable[Concatenate[Any, P], T]) -> Callable[Concatenate[Ex
 
 
 class ExecutorWrapper:
-    """Passes everything on to ``inner``. Every change goes through :meth:`perform`: a new kind of change can't be made
-    through a wrapper before it has a method here and an :class:`Action`."""
+    """An executor that delegates to ``inner`` and routes every mutation through :meth:`perform`.
+
+    A new kind of mutation is not available through a wrapper until it has a method here that creates an
+    :class:`Action`.
+    """
 
     def __init__(self, inner: LabExecutor) -> None:
         self.inner = inner
 
     def perform(self, action: Action[T]) -> T:
-        """Make a change."""
+        """Apply a mutation to the inner executor. Subclasses override this to intercept mutations."""
         return action.on(self.inner)
 
     # -- observe ------------------------------------------------------------------------------------------------
@@ -122,7 +127,7 @@ class ExecutorWrapper:
     sleep = _passes(Executor.sleep)
     close = _passes(Executor.close)
 
-    # -- a lab's own --------------------------------------------------------------------------------------------
+    # -- lab only -----------------------------------------------------------------------------------------------
 
     @property
     def faults(self) -> frozenset[FaultKind]:

@@ -1,6 +1,7 @@
-"""The journal of a run: one JSON line for each event, synced before the run goes on.
+"""The journal of a run. Each event is one JSON line, which is synced to disk before the run continues.
 
-It is for people and reports. A run that starts again decides from the cluster, never from the journal.
+The journal is for operators and reports. A resumed run decides its steps from the cluster's state, not from the
+journal.
 """
 
 from __future__ import annotations
@@ -36,12 +37,13 @@ class MemoryJournal:
 
 
 class FileJournal:
-    """Appends JSON lines to a file, with the clock's time. Each is on disk when :meth:`record` returns, which raises
-    OSError if it can't be.
+    """Appends timestamped JSON lines to a file. :meth:`record` syncs each line, and raises OSError on failure.
 
-    ``about`` is what the line of a run's beginning says besides: the command, the nodes, the plan. What could not be
-    written is kept and written before the next line: a line is in the file whole, or not at all. With
-    ``complain``, which hears of it once, a run that has begun its steps goes on while the file can't be written.
+    ``about`` holds additional fields for the ``run`` event, such as the command, the nodes and the plan. Data that
+    could not be written is buffered and written before the next line, so later lines never follow a partial one.
+
+    If ``complain`` is set, write errors are not raised once the first step has started. The callback is called once for
+    each series of failures instead.
     """
 
     def __init__(self, path: Path, complain: Callable[[OSError], None] | None = None) -> None:
@@ -51,13 +53,13 @@ class FileJournal:
         self.about: dict[str, Any] = {}
         self._file = private_files.opened(path, os.O_RDWR | os.O_APPEND)
         self._late = b""
-        with suppress(OSError):  # it is empty, or no regular file
+        with suppress(OSError):  # The file may be empty, or not a regular file.
             if os.pread(self._file, 1, os.fstat(self._file).st_size - 1) != b"\n":
-                self._late = b"\n"  # the run that wrote the last line was killed, or the disk was full
+                self._late = b"\n"  # End the partial line that a killed run or a full disk left.
 
     @property
     def missing(self) -> tuple[str, ...]:
-        """Lines that are not in the file."""
+        """The buffered lines that could not be written to the file."""
         return tuple(self._late.decode(errors="replace").splitlines())
 
     def record(self, event: str, **values: Any) -> None:
@@ -76,7 +78,7 @@ class FileJournal:
         self._begun = self._begun or event == "step"
 
     def note(self, event: str, **values: Any) -> None:
-        """Like :meth:`record`, for what a report is drawn from: it may be lost with the machine, and never raises."""
+        """Write an event for reports, without a timestamp. Unlike :meth:`record`, do not sync or raise OSError."""
         with suppress(OSError):
             self._write({"event": event, **values})
 

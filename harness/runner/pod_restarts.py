@@ -1,4 +1,4 @@
-"""Detects ovn-central pods that restart during a step, and reads the end of their logs."""
+"""Detect ovn-central pods that restart during a step, and read the end of their logs."""
 
 from __future__ import annotations
 

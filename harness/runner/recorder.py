@@ -1,4 +1,4 @@
-"""Records looks, steps, faults and messages of one run, for the timeline of a report."""
+"""Record the polls, steps, faults and messages of one run for a report's timeline."""
 
 from __future__ import annotations
 
@@ -13,22 +13,23 @@ from harness.cluster.recording import Attempt, Kind, Lane, Letter, Margin, Mark,
 from harness.runner import Progress
 
 AROUND = 5.0
-"""Cluster seconds before and after the focus in which messages are kept."""
+"""The window of messages to keep, in cluster seconds before and after the recording's focus."""
 FEW, LETTERS = 16, 80
-"""The least number of messages to keep, even if they are further away, and the most; the nearest to the focus count."""
+"""The minimum and maximum number of messages to keep, nearest to the focus first. The minimum overrides the window."""
 
 
 class Recorder:
-    """Keeps changes only. Pass it to the runner, the lab and the judge; :meth:`recording` returns the result.
+    """Collects state changes from the runner, the lab and the checker. :meth:`recording` returns the result.
 
-    ``note`` hears at once of what servers show, for a journal from which the same can be drawn later.
+    ``note`` is called immediately for each change in a server's state or a margin, so that the timeline can be rebuilt
+    from the journal.
     """
 
     def __init__(self, note: Callable[..., None] | None = None) -> None:
         self._note = note or (lambda _event, **_values: None)
         self._began: float | None = None
         self.view: ClusterView | None = None
-        """The latest look."""
+        """The latest view of the cluster."""
         self._hosts: dict[str, str] = {}
         self._seen: dict[tuple[Database, str], list[Seen]] = {}
         self._margins: dict[Database, list[Margin]] = {database: [] for database in DATABASES}
@@ -38,11 +39,10 @@ class Recorder:
         self._marks: list[Mark] = []
         self._letters: list[Letter] = []
 
-    # -- hearing ------------------------------------------------------------------------------------------------
+    # -- events -------------------------------------------------------------------------------------------------
 
     def observe(self, view: ClusterView) -> None:
-        """A look at the cluster: the leader, the followers, the configuration that each server believes in, and which
-        servers may fail."""
+        """Record changes in each server's role, term and configuration, and in each database's fault tolerance."""
         self._began = view.at if self._began is None else self._began
         self.view = view
         self._hosts.update((node.name, node.address) for node in view.nodes)
@@ -66,7 +66,7 @@ class Recorder:
                 self._note("margin", database=database.value, at=view.at, servers=servers)
 
     def told(self, progress: Progress) -> None:
-        """A step began, ended, or was skipped."""
+        """Record that a step started, finished, failed or was skipped."""
         self._total = progress.total
         if progress.kind == "started":
             commands = progress.step.commands(self.view) if self.view is not None else ()
@@ -76,7 +76,7 @@ class Recorder:
             self._steps[-1] = replace(self._steps[-1], ended=progress.at, outcome=progress.kind, reply=progress.text)
 
     def ended(self, words: str) -> None:
-        """The operator's command came to its end."""
+        """Close the current attempt, with ``words`` as its result."""
         self._attempts.append(Attempt(tuple(self._steps), self._total, words))
         self._steps.clear()
 
@@ -84,20 +84,20 @@ class Recorder:
         self._marks.append(Mark(at, kind, words))
 
     def overheard(self, letter: Letter) -> None:
-        """A message between two servers."""
+        """Record a message between two servers."""
         self._letters.append(letter)
 
     @property
     def steps(self) -> tuple[RecordedStep, ...]:
-        """The steps that were begun since the last :meth:`ended`."""
+        """The steps that have started since the last call to :meth:`ended`."""
         return tuple(self._steps)
 
-    # -- the whole ----------------------------------------------------------------------------------------------
+    # -- result -------------------------------------------------------------------------------------------------
 
     def recording(
         self, backend: str, verdict: str, reasons: tuple[str, ...], history: History | None = None
     ) -> Recording:
-        """Everything up to now."""
+        """Return the recording so far, closing any open attempt."""
         if self._steps:
             self.ended("")
         lanes = (Lane(db, node, self._hosts.get(node, ""), tuple(seen)) for (db, node), seen in self._seen.items())

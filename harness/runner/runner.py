@@ -1,7 +1,8 @@
-"""Runs a plan on an executor: look, act, wait until done, write it down; stop where it is safe.
+"""Run a plan on an executor. For each step: poll, act, wait for completion and write to the journal.
 
-Every step is decided from the cluster: one that is satisfied is skipped, and one whose precondition does not hold is
-waited for, then refused. So a run that was killed anywhere is continued by making the plan anew and running it.
+Every decision is based on the cluster's current state. A step that is already satisfied is skipped. If a precondition
+does not hold, the runner waits for it and then fails. A run that was killed at any point can therefore be resumed by
+rebuilding the plan and running it.
 """
 
 from __future__ import annotations
@@ -28,25 +29,28 @@ from harness.runner.pod_restarts import RestartWatcher
 from harness.runner.start_guard import StartGuard
 
 CHANGES = ("remove", "add", "replace")
-"""Verbs that change the members."""
+"""The verbs that change the membership."""
 
 PATIENCE = 90.0
-"""Cluster seconds that a precondition may take to come true: elections and probes are over by then."""
+"""The timeout for a precondition, in cluster seconds. It is long enough for elections and readiness probes."""
 
 LOADS = 2.5e-6
-"""Cluster seconds that a server may need for each byte of its database, from another server and from its disk: three
-times what was measured with 60 MB on a busy machine."""
+"""Cluster seconds allowed per byte for a server to load its database from a peer and from disk.
+
+This is three times the rate measured with 60 MB on a busy machine.
+"""
 
 SPLIT = 60.0
-"""Cluster seconds for which a step waits beside a cluster that was founded during the run: clients write to both."""
+"""Cluster seconds that a step keeps waiting after a second cluster was bootstrapped. Clients write to both meanwhile.
+"""
 
 ATTEMPTS = 3
-"""How often a repeatable step may be sent, each time after a look at the cluster."""
+"""The maximum number of attempts for a repeatable step. The cluster is polled before each retry."""
 
 
 @dataclass(frozen=True, slots=True)
 class StepOutcome:
-    """What became of one step. ``outcome``: done, skipped or failed; cluster seconds; ``reply``: its answer."""
+    """The result of one step. ``outcome`` is done, skipped or failed, and times are cluster seconds."""
 
     number: int
     step: Step
@@ -57,7 +61,7 @@ class StepOutcome:
 
 
 GO_ON = "look with `ovnswap status`, mend what it names, then run the same command again: it goes on from here"
-"""What to do after a run that stopped half-way, unless the step has better advice."""
+"""The default advice for an incomplete run, used if the step has no specific advice."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -71,7 +75,7 @@ class RunResult:
 
     @property
     def kicks(self) -> int:
-        """How many membership changes servers have accepted; a replacement without any has done nothing."""
+        """The number of removals that servers accepted. A replacement without any has had no effect."""
         asked = [o for o in self.outcomes if o.outcome == "done" and isinstance(o.step, Kick | Remove)]
         return sum(not outcome.reply or outcome.reply.startswith(TAKEN_ON) for outcome in asked)
 
@@ -96,18 +100,18 @@ Watcher = Callable[[Progress], None]
 
 
 class Control(Protocol):
-    """Decides between two steps whether a run goes on."""
+    """Decides between steps whether a run continues."""
 
     def before(self, number: int, view: ClusterView) -> str:
-        """Called with a fresh look before step ``number``: why the run is to end here, "" to go on.
+        """Return the reason to stop before step ``number``, or "" to continue. ``view`` is a fresh poll.
 
-        Raises what the run is to end with where it must not go on, whatever is half done.
+        Raise an error if the run must stop even though it is not at a safe point.
         """
 
 
 @dataclass(frozen=True, slots=True)
 class Pace:
-    """How fast an operator goes through a plan: ``between`` cluster seconds pass after each step."""
+    """The operator's pace. The runner waits ``between`` cluster seconds between steps."""
 
     between: float = 0.0
 
@@ -147,12 +151,14 @@ class Runner:
         return self._has_acted or self._executor.transfers > 0
 
     def run(self) -> RunResult:
-        """Run every step.
+        """Run every step. Each of the errors below includes the suggested next action.
 
-        Raises :class:`Refused` if the plan carries a refusal or its first mutation is not allowed (nothing changed),
-        :class:`StepFailed` when a step does not get done, :class:`Inconclusive` when a mutation's outcome stays
-        unknown, :class:`Interrupted` on Ctrl-C, :class:`StoppedSafe` where the control wants it. Each says what to do
-        next.
+        Raises:
+            Refused: The plan has a failed preflight check, or its first mutation is blocked. Nothing was changed.
+            StepFailed: A step did not complete.
+            Inconclusive: The outcome of a mutation is unknown.
+            Interrupted: The operator pressed Ctrl-C.
+            StoppedSafe: The control stopped the run.
         """
         if refusals := self._plan.refusals:
             more = f" (and {len(refusals) - 1} more)" if len(refusals) > 1 else ""
@@ -169,7 +175,7 @@ class Runner:
         except KeyboardInterrupt:
             self._hold()
             last = next((o.step for o in reversed(self._outcomes) if not o.step.read_only), None)
-            why = ""  # the cluster can be left as it is
+            why = ""  # An empty reason means that the run stopped at a safe point.
             if self._begun is not None:
                 why = f"step {self._begun.title!r} was begun and is not done: do not leave it like this"
             elif last is not None and not last.safe_point:
@@ -181,7 +187,7 @@ class Runner:
             self._note("stopped", error=type(error).__name__, seen=error.seen, why=error.why, todo=error.todo)
             self._hold()
             if self._changed and self._guards and isinstance(error, StepFailed):
-                with suppress(OvnswapError):  # somebody may have put the clients' addresses back: their writes wait
+                with suppress(OvnswapError):  # If OVN_DB_IPS was reverted and lacks a leader, client writes stall.
                     for host in sorted(unknown_to_writers(view := self._executor.view())):
                         hand_over(self._executor, view.name_at(host))
             raise
@@ -190,7 +196,7 @@ class Runner:
         return RunResult(self._plan, tuple(self._outcomes), started, ended)
 
     def _hold(self) -> None:
-        """Somebody else may have let the rollout go that this plan holds, or took over from a run that held it."""
+        """Pause the rollout again if another client resumed it while this run, or the one it resumes, had it paused."""
         done = [self._held_before, *(one.step for one in self._outcomes if one.outcome != "failed")]
         last = next((one for one in reversed(done) if isinstance(one, PauseRollout | ResumeRollout)), None)
         if not isinstance(last, PauseRollout):
@@ -209,14 +215,14 @@ class Runner:
             raise StoppedSafe(seen, why=why, todo=self._ways_on())
         started = self._executor.now()
         self._tell("started", number, step)
-        view = self._executor.view()  # a person may have taken an hour for the answer
+        view = self._executor.view()  # Poll again, because the operator may have taken a long time to confirm the step.
         if number == 1 and self._guards:
             self._clusters = {status.cluster_id for db in DATABASES for _, status in view.statuses(db)}
             self._held_before = pause if (pause := PauseRollout(CENTRAL)).satisfied(view) else None
         if step.satisfied(view):
             self._finish(number, step, "skipped", started, "")
             return
-        if self._journal is not None:  # otherwise nobody reads the commands
+        if self._journal is not None:  # Only the journal uses the commands.
             self._note("step", number=number, step=step.as_dict(), commands=list(step.commands(view)), at=started)
         restarts = RestartWatcher(self._executor, view)
         self._watched = number, step, restarts
@@ -236,7 +242,7 @@ class Runner:
         finally:
             self._watched = None
         if isinstance(step, Backup):
-            with suppress(OSError):  # labs have no such file
+            with suppress(OSError):  # A lab may have no real backup file.
                 self._size = max(self._size, Path(reply).stat().st_size)
         self._finish(number, step, "done", started, reply)
 
@@ -258,7 +264,7 @@ class Runner:
             self._note("again", number=number, attempt=(attempt := attempt + 1), at=self._executor.now())
 
     def _allowed(self, number: int, step: Step, view: ClusterView) -> ClusterView:
-        """Wait until the precondition holds; returns the view in which it does."""
+        """Wait until the step's precondition holds, and return the view that satisfies it."""
         if (problem := step.blocked(view)) is None:
             return view
         self._tell("waiting", number, step, problem.seen)
@@ -310,7 +316,7 @@ class Runner:
             self._tell("restarted", number, step, restart.text)
 
     def _advice(self) -> str:
-        """What to do where the step itself has no advice: what ``ovnswap status`` would name first."""
+        """Return the fix for the first blocking finding, as ``ovnswap status`` would, or else the default advice."""
         own = [target.address for target in (self._plan.old, self._plan.new) if target is not None]
         with suppress(OvnswapError):
             view = self._executor.view()
@@ -320,7 +326,7 @@ class Runner:
         return GO_ON
 
     def _ways_on(self) -> str:
-        """What to type after a run that somebody has stopped; "" if it has changed nothing."""
+        """Return the commands that resume or roll back a stopped run, or "" if it changed nothing."""
         if not self._changed:
             return ""
         plan = self._plan
@@ -350,10 +356,10 @@ def procedure_option(procedure: str) -> str:
 
 
 def has_way_back(verb: str, node: str) -> bool:
-    """Whether `ovnswap abort --back` can undo it. A member that was named by its address has no node to come back."""
+    """Check whether ``abort --back`` can undo the change. A member given by address has no node to add back."""
     return verb in CHANGES and not is_ip(node)
 
 
 def run(executor: Executor, plan: Plan, **options: Any) -> RunResult:
-    """Run ``plan`` on ``executor``; options as for :class:`Runner`."""
+    """Run ``plan`` on ``executor``. See :class:`Runner` for the options."""
     return Runner(executor, plan, **options).run()

@@ -1,7 +1,8 @@
-"""An operator's session on a cluster: every change is shown to an observer before it is made.
+"""An operator's session on a cluster, which reports every mutation to an observer before applying it.
 
-``apply``, rehearsals, scenarios and the search for lost writes all work through it. :class:`JudgedSession` has an
-observer of its own, which judges by the whole catalogue."""
+``apply``, rehearsals, scenarios and the search for lost writes all use it. :class:`JudgedSession` creates its own
+observer, which checks every property in the catalog.
+"""
 
 from __future__ import annotations
 
@@ -34,8 +35,10 @@ def end_state(
     retired: tuple[str, ...] = (),
     before: ClusterView | None = None,
 ) -> EndState:
-    """The end state, also after a procedure that stopped half-way: the rows of live members, and the files on
-    ``retired`` nodes that still exist. ``before`` is the cluster at the beginning."""
+    """Read the rows of the live members, and the files on the ``retired`` nodes that still exist.
+
+    This also works after an incomplete procedure. ``before`` is the initial state of the cluster.
+    """
     view = executor.view()
     rows = {
         (database, node): executor.rows(database, node)
@@ -48,14 +51,13 @@ def end_state(
 
 
 def check_files(executor: LabExecutor) -> dict[Database, str]:
-    """What ``ovsdb-tool check-cluster`` complains of in the files of each database; nothing where it finds nothing, or
-    where there are no real files."""
+    """Return the errors of ``ovsdb-tool check-cluster`` by database. Backends without real files report none."""
     replies = {database: executor.check_files(database) for database in DATABASES}
     return {database: reply.text for database, reply in replies.items() if reply is not None and not reply.ok}
 
 
 def last_copies(executor: LabExecutor, view: ClusterView) -> dict[Database, frozenset[str]]:
-    """The rows that servers of each database without a leader hold: nobody else may have them."""
+    """Return the rows on the servers of each leaderless database. These servers may hold the only copies."""
     found = {}
     for database in DATABASES:
         if view.leader(database) is None:
@@ -68,14 +70,19 @@ T = TypeVar("T")
 
 
 class OperatorDied(BaseException):
-    """The operator's run ends without warning. A BaseException, so that no ``except Exception`` of a step catches
-    it."""
+    """Simulates the sudden death of the operator's process.
+
+    It derives from BaseException so that a step's ``except Exception`` does not catch it.
+    """
 
 
 @dataclass(frozen=True, slots=True)
 class Attempt:
-    """One run of a plan: ``how`` it ended (done, refused, stopped or died), and the ``reason`` in words. ``result`` is
-    there if it is done, ``error`` if the runner raised one."""
+    """The result of running a plan once.
+
+    ``how`` is done, refused, stopped or died, and ``reason`` explains it. ``result`` is set if the run is done, and
+    ``error`` if the runner raised one.
+    """
 
     how: str
     reason: str = ""
@@ -84,7 +91,7 @@ class Attempt:
 
 
 class Observer:
-    """Observes ``lab`` for ``monitor``."""
+    """Forwards the views, faults and Raft events of ``lab`` to ``monitor``."""
 
     def __init__(self, lab: LabExecutor, monitor: Monitor) -> None:
         self.lab = lab
@@ -93,7 +100,7 @@ class Observer:
         self._every_event = Capability.ORDERED_EVENTS in lab.capabilities
         self._hears_faults = Capability.FAULTS in lab.capabilities
         before = lab.fired() if self._hears_faults else ()
-        self._heard = len(before)  # faults from before the beginning do not count
+        self._heard = len(before)  # Skip the faults that were injected before the run.
         self.last: ClusterView | None = None
         monitor.world.ordered = self._every_event
         monitor.world.forgetful.update(
@@ -101,18 +108,21 @@ class Observer:
         )
 
     def look(self, view: ClusterView) -> None:
-        """Called after a look: passes it on, after everything that happened before it."""
+        """Forward a polled view, after forwarding all events that preceded it."""
         self.catch_up()
         self.last = view
         self.monitor.observe(view, tells_raft=not self._every_event)
 
     def now(self) -> ClusterView:
-        """The present state of the cluster. Where a look takes time, it is the last one, from which the change was
-        decided: a change that holds a rollout must not wait for another."""
+        """Return the current state of the cluster.
+
+        If polling takes time on this backend, reuse the view on which the mutation was based. Pausing a rollout, for
+        example, must not be delayed by another poll.
+        """
         return self.last if self.last is not None and not self._every_event else self.lab.view()
 
     def catch_up(self) -> None:
-        """Pass on the faults, and what servers wrote, since the last time."""
+        """Forward the faults and Raft events since the previous call."""
         world = self.monitor.world
         for at, fault, changed in self.lab.fired()[self._heard :] if self._hears_faults else ():
             self._heard += 1
@@ -126,19 +136,18 @@ class Observer:
             self.monitor.raft(self.lab.raft_events())
 
     def attended(self, executor: LabExecutor, actor: str = OPERATOR) -> Session:
-        """A :class:`Session` of ``actor``. Scenarios of the first release open theirs in this way."""
+        """Create a :class:`Session` for ``actor``. Scenarios written for the first release use this method."""
         return Session(executor, self, actor)
 
     def ended(self, how: str, reason: str, acts: int) -> None:
-        """Pass on that an attempt ended: ``how`` is done, refused, stopped or died; ``acts`` is the number of changes
-        that it made."""
+        """Report that an attempt ended after ``acts`` mutations. ``how`` is done, refused, stopped or died."""
         self.catch_up()
         view, world = self.lab.view(), self.monitor.world
         self.monitor.ended(Ending(self.lab.now(), how, acts, view, world.leaves, world.comes, reason))
 
 
 class Session(ExecutorWrapper):
-    """An executor that reports the changes of ``actor`` to ``observer``. ``acts`` counts them."""
+    """An executor that reports the mutations of ``actor`` to ``observer``. ``acts`` counts them."""
 
     def __init__(self, executor: LabExecutor, observer: Observer, actor: str = OPERATOR) -> None:
         super().__init__(executor)
@@ -147,8 +156,10 @@ class Session(ExecutorWrapper):
         self._actor = actor
 
     def perform(self, action: Action[T]) -> T:
-        """Report the change, make it, and report the answer. Raises :class:`TypeError` for one that no property
-        knows."""
+        """Report the mutation, apply it and report its response.
+
+        Raise :class:`TypeError` for a kind of mutation that the properties do not support.
+        """
         if action.what not in CHANGES:
             raise TypeError(f"no property knows {action.what!r}: see harness.invariants.actions.CHANGES")
         lab, monitor = self.observer.lab, self.observer.monitor
@@ -160,10 +171,10 @@ class Session(ExecutorWrapper):
         try:
             answer = action.on(self.inner)
             text = answer.text if isinstance(answer, Reply) and answer.ok else ""
-        except StepFailed:  # a kick is refused before it is sent, as without the lock; a lost answer is Inconclusive
+        except StepFailed:  # A kick fails only before it is sent (lost lock). A lost response is Inconclusive.
             text = "" if action.what == "kick" else None
             raise
-        finally:  # whatever ended the run here, even the death of its operator, the change may have been made
+        finally:  # The mutation may have been applied even if the run ends here or the operator dies.
             monitor.answered(act, text)
         return answer
 
@@ -176,7 +187,7 @@ class Session(ExecutorWrapper):
         journal: Journal | None = None,
         control: Control | None = None,
     ) -> Attempt:
-        """Carry out ``plan`` once."""
+        """Run ``plan`` once, and return the result or the error as an :class:`Attempt`."""
         try:
             result = Runner(self, plan, journal=journal, watch=watch, pace=pace, control=control).run()
         except OperatorDied:
@@ -186,15 +197,16 @@ class Session(ExecutorWrapper):
         return Attempt("done", result=result)
 
     def ended(self, how: str, reason: str = "") -> None:
-        """Let the observer judge how an attempt ended."""
+        """Report the end of an attempt to the observer."""
         self.observer.ended(how, reason, self.acts)
 
 
 class JudgedSession(Session):
-    """A session with a monitor of its own, which is shown every look as well. ``before`` is the first one.
+    """A session with its own monitor, which also receives every polled view. ``before`` is the first view.
 
-    ``lowest`` is the lowest number of servers that could still fail, for each database; ``tell`` is called with it at
-    every look. ``plan`` says what is meant to change; ``recorder`` gets every view; ``own`` are further properties.
+    ``lowest`` has the lowest fault tolerance of each database so far. ``tell`` is called with the current fault
+    tolerance at every poll. ``plan`` defines the intended change, ``recorder`` receives every view, and ``own`` lists
+    additional properties.
     """
 
     def __init__(
@@ -205,7 +217,7 @@ class JudgedSession(Session):
         recorder: Recorder | None = None,
         own: Sequence[type[Property]] = (),
     ) -> None:
-        context = RunContext()  # without a plan only the cluster is judged
+        context = RunContext()  # Without a plan, only the cluster's state is checked.
         if plan is not None:
             leaves = plan.old.address if plan.old is not None else ""
             comes = plan.new.address if plan.new is not None and plan.verb not in ("repair", "recover") else ""
@@ -217,12 +229,13 @@ class JudgedSession(Session):
         self._recorder = recorder
         self._margin = self.monitor.one(WorstMargin)
         self.before: ClusterView | None = None
-        # A node may die by itself here, which can't be told from a mistake, so margins are reported and not judged.
+        # An unexpected node failure cannot be distinguished from a bug here, so quorum loss is reported but is not a
+        # violation.
         self.monitor.world.excuse(math.inf)
 
     @property
     def lab(self) -> LabExecutor:
-        """This object, for code that wants an executor."""
+        """This session, for code that expects an executor."""
         return self
 
     @property
@@ -230,7 +243,7 @@ class JudgedSession(Session):
         return {database.value: margin for database, margin in self._margin.lowest.items()}
 
     def begin(self, view: ClusterView) -> None:
-        """Keep what the cluster is like before anything is done."""
+        """Record the initial state of the cluster."""
         world = self.monitor.world
         self.before = view
         world.begins_with(view)
@@ -238,7 +251,7 @@ class JudgedSession(Session):
         world.last_copies, world.copies = last_copies(self.inner, view), getattr(self.inner, "copies", None)
 
     def view(self) -> ClusterView:
-        """A look, which is recorded."""
+        """Poll the cluster, and pass the view to the monitor and the recorder."""
         view = self.inner.view()
         if self.before is None:
             self.begin(view)
@@ -249,7 +262,7 @@ class JudgedSession(Session):
         return view
 
     def wait(self, condition: Callable[[], T | None], timeout: float, reason: str) -> T:
-        """As the executor's, with a look at each turn, also while a step waits for something else than raft."""
+        """Wait like the inner executor, but poll the cluster on every iteration even if ``condition`` does not."""
 
         def looked() -> T | None:
             before, found = self.observer.last, condition()

@@ -1,10 +1,10 @@
-"""A small client on a real cluster: how long do its databases let a write wait, and do they keep it?
+"""A write probe for real clusters, which measures write stalls and detects lost writes.
 
-It counts in one key of its own, ``ovnswap`` in ``external_ids`` of NB_Global and of SB_Global, by transactions that
-touch nothing else, and takes the key away at the end. That column is for the program that manages the network
-(ovn-nb(5), External IDs), and ovn-controller does not read it there (``ovsdb_idl_omit`` in its source). Since OVN 24.03
-ovn-northd has nothing to do for it either. An older one computes all flows anew after any change, so there we write
-seldom.
+The probe increments a counter under the key ``ovnswap`` in the ``external_ids`` of NB_Global and SB_Global. Its
+transactions change nothing else, and it removes the key at the end. That column is reserved for the network management
+system (ovn-nb(5), External IDs), and ovn-controller ignores it (``ovsdb_idl_omit`` in its source). Since OVN 24.03,
+ovn-northd does no work for it either. Older versions recompute all flows after any change, so the probe writes less
+often there.
 """
 
 from __future__ import annotations
@@ -24,27 +24,29 @@ from harness.runner.executor_wrapper import ExecutorWrapper
 
 KEY = "ovnswap"
 INTERVAL, SELDOM = 2.0, 10.0
-"""Seconds between an answer and the next write: as a rule, and at least for an old ovn-northd."""
+"""Seconds between a response and the next write: the default, and the minimum with an old ovn-northd."""
 
 RESTS = 5
-"""How many times as long as it needs for all flows an old ovn-northd has between two writes."""
+"""The write interval for an old ovn-northd, as a multiple of its longest full recomputation."""
 
 SKIPPED_SINCE = (3, 3)
-"""The release of OVS that OVN 24.03 comes with."""
+"""The OVS release that ships with OVN 24.03."""
 
 WRITES_WITHIN = 5
-"""Seconds after which the same write is tried through another member."""
+"""The timeout of a write, in seconds. The write is then retried through another member."""
 
 RETRY = 0.5
 
 Exec = Callable[[str, Sequence[str], float], Reply]
-"""Runs a command in the ovn-central container of a pod, for at most so many seconds."""
+"""Runs a command in a pod's ovn-central container, with a timeout in seconds."""
 
 
 @dataclass(frozen=True, slots=True)
 class Waits(History):
-    """What counts is how long each write waited, as the client pauses in between. ``unable``: why it could not write at
-    all."""
+    """A history that measures the latency of each write instead of the gaps, because the probe pauses between writes.
+
+    ``unable`` is the reason why the probe could not write at all.
+    """
 
     unable: str = ""
 
@@ -54,12 +56,12 @@ class Waits(History):
 
 
 def not_measured(history: History) -> str:
-    """Why nothing is known of how long writes wait; "" if it is."""
+    """Return the reason why write stalls were not measured, or "" if they were."""
     return history.unable if isinstance(history, Waits) else ""
 
 
 class ClusterWrites(ExecutorWrapper):
-    """``inner``, a real cluster, with a client. ``may_write`` raises when this run has lost its lock."""
+    """Adds a write probe to the real cluster ``inner``. ``may_write`` must raise if the run has lost its lock."""
 
     def __init__(self, inner: LabExecutor, run_id: str, run: Exec, may_write: Callable[[], None]) -> None:
         super().__init__(inner)
@@ -86,12 +88,13 @@ class ClusterWrites(ExecutorWrapper):
         return self
 
     def start(self, *, sparing: bool = False) -> None:
-        """Begin to write. It always writes as seldom as it can, so ``sparing`` has no effect."""
+        """Start writing. ``sparing`` has no effect, because the probe already writes as rarely as possible."""
         self._started = self.now()
         release = re.match(r"v?(\d+)\.(\d+)", self.view().versions.ovs)
         interval = INTERVAL
         if release is None or (int(release[1]), int(release[2])) < SKIPPED_SINCE:
-            asked = ("ovn-appctl", "-t", "ovn-northd", "stopwatch/show", "ovn-northd-loop")  # its longest round
+            # Query the longest loop time.
+            asked = ("ovn-appctl", "-t", "ovn-northd", "stopwatch/show", "ovn-northd-loop")
             told = " ".join(self._run(pod, asked, WRITES_WITHIN).text for pod in self._pods(Database.NB).values())
             interval = max([SELDOM, *(RESTS * int(one) / 1000 for one in re.findall(r"Maximum: (\d+) msec", told))])
         for database in DATABASES:
@@ -110,7 +113,7 @@ class ClusterWrites(ExecutorWrapper):
         return Waits(self._started, self._stopped or self.now(), tuple(writes), unable=self._unable)
 
     def rows(self, database: Database, node: str) -> frozenset[str] | None:
-        """Each write replaces the one before it, so the last one stands for all."""
+        """Return all counter values up to the stored one, because each write overwrites the previous one."""
         pod = self._pods(database).get(node)
         reply = self._transact(database, pod, {"op": "select", "columns": ["external_ids"]}) if pod else None
         if reply is None:
@@ -119,8 +122,10 @@ class ClusterWrites(ExecutorWrapper):
         return frozenset(map(str, range(1, int(found[1]) + 1))) if found is not None else frozenset()
 
     def remove_key(self) -> list[str]:
-        """Take the key away; gives the command that does it by hand for each database that did not take the change.
-        The run that has taken over the lock counts there now."""
+        """Remove the probe's key, and return the manual command for each database in which that failed.
+
+        Do nothing if the lock was lost, because the new holder now uses the key.
+        """
         touched = [database for database in DATABASES if self._writes[database]] if self._has_lock() else []
         return [
             f"kubectl ko {database}ctl remove {database.value.upper()}_Global . external_ids {KEY}"
@@ -135,7 +140,10 @@ class ClusterWrites(ExecutorWrapper):
         return False
 
     def _write(self, database: Database, interval: float) -> None:
-        """Count until the end. No write begins while the lock is in doubt, for no database would let it wait."""
+        """Increment the counter until the probe stops.
+
+        Do not start a write while the lock is uncertain, because that wait would be counted as a database stall.
+        """
         writes, tries = self._writes[database], 0
         while not self._ending.is_set():
             if self._has_lock():
@@ -153,26 +161,26 @@ class ClusterWrites(ExecutorWrapper):
             self._ending.wait(interval)
 
     def _pods(self, database: Database) -> dict[str, str]:
-        """Node -> pod of the members, as they were seen last, the leader first."""
+        """Map each member's node to its pod, based on the latest view. The leader comes first."""
         view = self._view or self.view()
         members = sorted((not status.is_leader, node) for node, status in view.statuses(database) if status.is_member)
         pods = ((node, view.central_pod(node)) for _, node in members)
         return {node: pod.name for node, pod in pods if pod is not None}
 
     def _put(self, database: Database, pod: str, value: str | None) -> bool:
-        """Set our key, or take it away, whatever else is in the column."""
+        """Set the probe's key, or remove it if ``value`` is None. Other keys in the column are preserved."""
         changes: list[object] = [["external_ids", "delete", ["set", [KEY]]]]
         if value is not None:
             changes.append(["external_ids", "insert", ["map", [[KEY, value]]]])
         return self._transact(database, pod, {"op": "mutate", "mutations": changes}) is not None
 
     def _transact(self, database: Database, pod: str, operation: dict[str, object]) -> str | None:
-        """What the member in ``pod`` answers; None if it did not do it."""
+        """Run ``operation`` on the member in ``pod``. Return its response, or None on failure."""
         on = {"table": f"{database.value.upper()}_Global", "where": []}
         socket = f"unix:/var/run/ovn/ovn{database}_db.sock"
         words = json.dumps([database.schema, {**operation, **on}])
         command = "ovsdb-client", f"--timeout={WRITES_WITHIN}", "transact", socket, words
         reply = self._run(pod, command, WRITES_WITHIN + 1.0)
-        if "executable file not found" in reply.text:  # what every container runtime says (os/exec of Go)
+        if "executable file not found" in reply.text:  # Every container runtime reports this error from Go's os/exec.
             self._unable = f"pod {pod} has no ovsdb-client"
         return reply.text if reply.ok and '"error"' not in reply.text else None

@@ -1,4 +1,4 @@
-"""Reads files with a size limit, so that a wrong path causes a clear error instead of exhausting memory."""
+"""Read files with a size limit, so that a wrong path causes a clear error instead of exhausting memory."""
 
 from __future__ import annotations
 

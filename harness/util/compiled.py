@@ -1,7 +1,7 @@
-"""Lets ``rehearse`` and ``gate`` use the C extensions that ``make compiled`` has made of the simulator in a clone.
+"""Let ``rehearse`` and ``gate`` use the simulator's C extensions, which ``make compiled`` builds in a clone.
 
-A command and its worker processes use them all or not at all: what a compiled class has pickled, the plain class can't
-read.
+A command and its workers must either all use the extensions or all use plain Python. A plain class cannot unpickle the
+data of a compiled class.
 """
 
 from __future__ import annotations
@@ -20,11 +20,11 @@ PACKAGES = ("fake_raft", "fake_kube", "harness")
 COMPLETE = "made-by.py"
 """The file that ``bench/compile.py`` writes last."""
 VARIABLE = "OVNSWAP_COMPILED"
-"""1: this process uses the extensions, as the command that has started it does. 0: a user wants plain Python."""
+"""The environment variable that passes the choice to workers. 1 enables the extensions, and 0 forces plain Python."""
 
 
 def is_fresh(folder: Path) -> bool:
-    """Whether ``folder`` is complete, and was made of today's sources, of which it has copies."""
+    """Check whether the build in ``folder`` is complete and its copies of the sources match the current sources."""
     sources = (path.relative_to(ROOT) for package in PACKAGES for path in (ROOT / package).rglob("*.py"))
     return (folder / COMPLETE).exists() and all(
         (folder / path).exists() and (folder / path).read_bytes() == (ROOT / path).read_bytes() for path in sources
@@ -32,8 +32,10 @@ def is_fresh(folder: Path) -> bool:
 
 
 def use_for(words: Sequence[str]) -> None:
-    """Use fresh extensions for the command line ``words``, if it makes many runs in the simulator of this machine. The
-    workers of Dask have no extensions, and the executor for real clusters can't inherit from a compiled class."""
+    """Enable up-to-date extensions if the arguments ``words`` run ``rehearse`` or ``gate`` in the local simulator.
+
+    Dask workers do not have the extensions, and the executor for real clusters cannot inherit from a compiled class.
+    """
     typed = re.search(r"--dask|--backend[ =](?!sim)", " ".join(words))
     elsewhere = typed or "OVNSWAP_DASK" in os.environ or os.environ.get("OVNSWAP_BACKEND", "sim") != "sim"
     if words and words[0] in ("rehearse", "gate") and not elsewhere and VARIABLE not in os.environ and is_fresh(FOLDER):
@@ -42,13 +44,13 @@ def use_for(words: Sequence[str]) -> None:
 
 
 def install() -> None:
-    """Prefer the extensions to their sources from now on, if the command has decided so."""
+    """Make later imports prefer the extensions, if they are enabled and up to date."""
     if os.environ.get(VARIABLE) == "1" and is_fresh(FOLDER):
-        sys.meta_path.insert(1, Extensions)  # behind harness.compat's finder, which asks the others
+        sys.meta_path.insert(1, Extensions)  # Insert after the finder of harness.compat, which delegates to the others.
 
 
 class Extensions:
-    """Finds the modules that have an extension for this Python. All other files are those of the clone."""
+    """An import finder for the modules that have an extension for this Python. Other modules load from the clone."""
 
     @classmethod
     def find_spec(cls, name: str, path: object = None, target: object = None) -> ModuleSpec | None:

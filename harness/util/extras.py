@@ -1,4 +1,4 @@
-"""The command that adds one of the package's extras, such as ``lab``, in the way in which ovnswap was installed."""
+"""Build the command that installs an extra, such as ``lab``, with the tool that installed ovnswap."""
 
 from __future__ import annotations
 
@@ -11,8 +11,11 @@ from urllib.parse import unquote, urlsplit
 
 
 def install(extra: str) -> str:
-    """The line to type. uv and pipx leave their notes in the virtual environment of a tool (``uv-receipt.toml``,
-    ``pipx_metadata.json``), and replace the extras that it had."""
+    """Return the shell command that installs ``extra``.
+
+    uv and pipx are detected by their files in the virtual environment (``uv-receipt.toml``, ``pipx_metadata.json``).
+    Both replace the installed extras, so their commands always include ``kube`` and ``lab``.
+    """
     for note, tool in (("uv-receipt.toml", "uv tool install"), ("pipx_metadata.json", "pipx install")):
         if Path(sys.prefix, note).is_file():
             return f"{tool} --force {quote(_requirement(','.join(sorted({'kube', 'lab', extra}))))}"
@@ -20,8 +23,11 @@ def install(extra: str) -> str:
 
 
 def _requirement(extras: str) -> str:
-    """What pip calls a direct reference, if ovnswap came from a directory or a repository (PEP 610, direct_url.json):
-    no package index has it then."""
+    """Return the requirement specifier for ovnswap with ``extras``.
+
+    Use a direct reference if ovnswap was installed from a directory or a repository (PEP 610, direct_url.json), because
+    it is then not available from a package index.
+    """
     name = f"ovnswap[{extras}]"
     try:
         source = json.loads(distribution("ovnswap").read_text("direct_url.json") or "{}")

@@ -1,4 +1,4 @@
-"""Adjusts the Hypothesis settings of a single property test that creates clusters."""
+"""Adjust the Hypothesis settings of a single property test that creates clusters."""
 
 from __future__ import annotations
 

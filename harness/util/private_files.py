@@ -1,4 +1,4 @@
-"""Files that only their owner may read: journals, copies of databases, what was read of a cluster."""
+"""Create files that only their owner can read, such as journals, database backups and collected cluster data."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from pathlib import Path
 
 
 def opened(path: Path, flags: int) -> int:
-    """A descriptor of ``path``. The file and its directory are made if they are missing. Raises OSError."""
+    """Open ``path`` and return its descriptor, creating the file and its directory if needed. May raise OSError."""
     path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
     return os.open(path, flags | os.O_CREAT, 0o600)
 

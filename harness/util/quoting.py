@@ -1,4 +1,4 @@
-"""Quotes text from outside, so that it stays text in a line of shell."""
+"""Quote external text so that a shell treats it as data."""
 
 from __future__ import annotations
 
@@ -8,32 +8,35 @@ import shlex
 from harness.util.terminal_text import printable
 
 MACHINE = re.compile(r'\[ "\$\(ip addr show to ([\w.:]+)\)" \]')
-"""The condition that :func:`only_on` writes, with the address."""
+"""Matches the condition that :func:`only_on` generates, and captures the address."""
 _PLAIN = re.compile(r"[\w.,:/@%+=-]*", re.ASCII)
 
 
 class Expression(str):
-    """What a shell is to evaluate where it stands, such as ``"$(pod_on NODE)"``: :func:`word` leaves it as it is."""
+    """A shell expression such as ``"$(pod_on NODE)"``, which :func:`word` does not quote."""
 
     __slots__ = ()
 
 
 def clean(text: str) -> str:
-    """``text`` on one line, with control characters spelled out."""
+    """Collapse ``text`` to one line and escape its control characters."""
     return printable(" ".join(text.split()))
 
 
 def word(text: str) -> str:
-    """``text`` as one word of a command. Control characters, which no name in Kubernetes has, are spelled out, so that
-    they can't begin another command or a comment."""
+    """Quote ``text`` as a single shell word.
+
+    Control characters, which Kubernetes names never contain, are escaped so that they cannot start another command or a
+    comment.
+    """
     return text if isinstance(text, Expression) else shlex.quote(clean(text))
 
 
 def setting(name: str, value: str) -> str:
-    """``NAME="value"``, as Kube-OVN's documentation types it; quoted otherwise where the value is no plain list."""
+    """Format ``NAME="value"`` like the Kube-OVN documentation. Use shell quoting if it contains special characters."""
     return f'{name}="{value}"' if _PLAIN.fullmatch(name + value) else word(f"{name}={value}")
 
 
 def only_on(address: str, command: str) -> str:
-    """``command`` for a shell of the machine that has ``address``; any other says that it is the wrong one."""
+    """Wrap ``command`` so that it only runs on the machine with ``address``. Other machines print "wrong node"."""
     return f'if [ "$(ip addr show to {word(address)})" ]; then {command}; else echo wrong node; fi'

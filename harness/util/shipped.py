@@ -1,4 +1,4 @@
-"""Files that the package brings along: files of the repository, and pages that the product shows in parts."""
+"""Access the files that ship with the package: repository files, and documents whose sections ovnswap displays."""
 
 from __future__ import annotations
 
@@ -10,14 +10,16 @@ PACKAGE = Path(__file__).parents[1]
 
 
 def shipped(name: str) -> Path:
-    """The file or directory ``name`` of the repository, such as ``ci/gate.sh``; in a clone it is the clone's own."""
+    """Return the path of a repository file or directory such as ``ci/gate.sh``, in the installed package or a clone."""
     installed = PACKAGE / "shipped" / name
     return installed if installed.exists() else PACKAGE.parent / name
 
 
 def page_sections(package: str, file: str) -> Mapping[str, Mapping[str, str]]:
-    """The sections of a page by their ids, in its order. Each maps the label of a paragraph such as ``Why: ...`` to its
-    text."""
+    """Return the sections of a Markdown document by ID, in order.
+
+    Each section maps the label of a paragraph such as ``Why: ...`` to its text.
+    """
     page = resources.files(package).joinpath(file).read_text(encoding="utf-8").replace("\\<", "<")
     parts = (section.strip().split("\n\n") for section in page.split("\n## ")[1:])
     return {name: dict(" ".join(part.split()).split(": ", 1) for part in told) for name, *told in parts}

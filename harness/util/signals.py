@@ -1,4 +1,4 @@
-"""Signals and time budgets: what they end, and how soon."""
+"""Stop work when a signal arrives or a time budget expires."""
 
 from __future__ import annotations
 
@@ -10,20 +10,20 @@ from contextlib import contextmanager
 from types import FrameType
 
 SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
-"""Ctrl-C, a service manager's stop, and a terminal that was closed."""
+"""The signals for Ctrl-C, a service manager's stop request and a closed terminal."""
 
 GRACE = 0.5
-"""Seconds that work may take to end by itself before it is broken off."""
+"""Seconds that work is given to stop by itself before it is interrupted."""
 CLEANS_UP = 10.0
-"""Seconds that work which was broken off may take to clean up before it is killed."""
+"""Seconds that interrupted work is given to clean up before it is killed."""
 
 
 @contextmanager
 def held() -> Iterator[None]:
-    """Delay signals until the end of the block. A process that is started in it ignores them until it unblocks them.
+    """Block signals until the end of the ``with`` block. Child processes inherit the mask until they unblock them.
 
-    Modules are imported so, too: if a KeyboardInterrupt passes through code made from a string (as dataclasses are),
-    CPython 3.11 ends the process by SIGINT in the end, even if the exception was handled.
+    Use this for imports too. If a KeyboardInterrupt passes through code that was compiled from a string, as in
+    dataclasses, CPython 3.11 eventually exits with SIGINT even if the exception was handled.
     """
     if threading.current_thread() is not threading.main_thread():
         yield
@@ -56,19 +56,23 @@ def handled(
 
 
 class Halted(BaseException):
-    """This piece of work was broken off, as nobody waits for it. A BaseException, so that no step of a procedure takes
-    it for its own failure."""
+    """The work was interrupted because its result is no longer needed.
+
+    It derives from BaseException so that a procedure's step does not treat it as its own failure.
+    """
 
 
 _breakable = False
 _late = False
-"""Whether the time was up while nothing could be broken off: the next breakable block ends at once."""
+"""Whether an interruption arrived outside a breakable block. The next breakable block then raises immediately."""
 
 
 @contextmanager
 def breakable() -> Iterator[None]:
-    """The block may be broken off anywhere by :class:`Halted`. It must run in the main thread, share no locks with
-    other threads, and leave nothing half done that others need."""
+    """Allow :class:`Halted` to interrupt the block at any point.
+
+    The block must run in the main thread, share no locks with other threads, and leave no shared state incomplete.
+    """
     global _breakable
     if _late:
         raise Halted
@@ -80,7 +84,7 @@ def breakable() -> Iterator[None]:
 
 
 def break_off(_number: int = 0, _frame: FrameType | None = None) -> None:
-    """A signal handler: raises :class:`Halted` in a :func:`breakable` block, now or when the next one begins."""
+    """Handle a signal by raising :class:`Halted` in the current :func:`breakable` block, or else in the next one."""
     global _late
     if _breakable:
         raise Halted
@@ -88,10 +92,11 @@ def break_off(_number: int = 0, _frame: FrameType | None = None) -> None:
 
 
 class Stop:
-    """Whether to stop: after the first signal (``heard``), or when the time of :meth:`limit` is up.
+    """A callable that returns True after the first signal (``heard``) or after the deadline set with :meth:`limit`.
 
-    Work that asks ends by itself. A :func:`breakable` block is broken off :data:`GRACE` seconds later if this object
-    comes from :func:`stopping`, which handles the process's signals. The second signal raises KeyboardInterrupt.
+    Work should poll it and stop by itself. If the object comes from :func:`stopping`, which installs the signal
+    handlers, a :func:`breakable` block is interrupted :data:`GRACE` seconds later. A second signal raises
+    KeyboardInterrupt.
     """
 
     def __init__(self, *, alarms: bool = False) -> None:
@@ -103,7 +108,7 @@ class Stop:
         return self.heard or (self._ends is not None and time.monotonic() >= self._ends)
 
     def limit(self, ends: float | None) -> None:
-        """Stop at ``ends`` on the monotonic clock, instead of at an earlier limit."""
+        """Set the deadline to ``ends`` on the monotonic clock, replacing the previous one. None removes it."""
         global _late
         self._ends = ends
         if not self.heard:
@@ -111,7 +116,7 @@ class Stop:
             self._set_alarm(0.0 if ends is None else max(ends - time.monotonic(), 0.0) + GRACE)
 
     def hear(self, _number: int, _frame: FrameType | None) -> None:
-        """The handler of :data:`SIGNALS`."""
+        """Handle one of :data:`SIGNALS`."""
         if self.heard:
             raise KeyboardInterrupt
         self.heard = True
@@ -124,7 +129,7 @@ class Stop:
 
 @contextmanager
 def stopping() -> Iterator[Stop]:
-    """Handle signals by a :class:`Stop` in this block, for a loop that checks it between two pieces of work."""
+    """Route signals to a :class:`Stop` within this block, for a loop that checks it between units of work."""
     global _late
     alone = threading.current_thread() is threading.main_thread()
     stop, _late = Stop(alarms=alone), False
@@ -142,5 +147,5 @@ def stopping() -> Iterator[Stop]:
         _late = False
         for number, handler in before.items():
             signal.signal(number, handler)
-        if left:  # another alarm that was set before comes at its old time
+        if left:  # Restore a previously set alarm with its original deadline.
             signal.setitimer(signal.ITIMER_REAL, max(left - (time.monotonic() - began), 0.001), again)

@@ -1,4 +1,4 @@
-"""Looks at every state of a small model, the nearest first."""
+"""Explore all states of a small model in order of distance from the initial state."""
 
 from __future__ import annotations
 
@@ -11,10 +11,10 @@ S = TypeVar("S")
 
 
 class Explorer(Generic[S]):
-    """Yields each state with its distance from the ``first`` one; the caller adds the states that can follow it.
+    """Yields each state with its distance from the ``first`` state. The caller adds the successors with :meth:`add`.
 
-    ``known`` has every state that was added, with its distance and the state before it. Of states that are equally far
-    the one that was added first comes first.
+    ``known`` maps every added state to its distance and its predecessor. States at the same distance are yielded in
+    insertion order.
     """
 
     def __init__(self, first: S, distance: Any = 0) -> None:
@@ -31,11 +31,11 @@ class Explorer(Generic[S]):
     def __iter__(self) -> Iterator[tuple[S, Any]]:
         while self._ahead:
             distance, _, state = heappop(self._ahead)
-            if distance == self.known[state][0]:  # otherwise a shorter way was found since
+            if distance == self.known[state][0]:  # Skip the entry if a shorter path has been found since.
                 yield state, distance
 
     def way(self, state: S) -> list[S]:
-        """The states on the shortest way from the first one to ``state``, both included."""
+        """Return the shortest path from the first state to ``state``, including both."""
         way = [state]
         while (before := self.known[way[-1]][1]) != way[-1]:
             way.append(before)

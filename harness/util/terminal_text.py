@@ -1,8 +1,8 @@
-"""What a terminal showed, from what was saved of it: colours and other escape sequences, line ends, typing mistakes.
+"""Recover the visible text from saved terminal output, resolving escape sequences, line endings and line edits.
 
-Whatever is copied from a terminal, logged by ``script`` or saved from a web page passes through here before anybody
-looks for a value in it, so that no control character gets into one. The number of lines stays as it is: messages name
-a line by its number.
+Text that was copied from a terminal, logged by ``script`` or saved from a web page passes through this module before it
+is parsed. Parsed values therefore contain no control characters. The number of lines is preserved, because messages
+refer to line numbers.
 """
 
 from __future__ import annotations
@@ -13,22 +13,22 @@ from codecs import BOM_UTF8, BOM_UTF16_BE, BOM_UTF16_LE
 
 
 def printable(text: str) -> str:
-    """``text`` with control characters spelled out (``\\x1b``), its blanks as they are."""
+    """Escape the non-printable characters in ``text``, such as ESC. Spaces are preserved."""
     if text.isprintable():
         return text
     return "".join(char if char.isprintable() else repr(char)[1:-1] for char in text)
 
 
 _ESCAPE = r"(?:\x1b|\u241b|\\x1b|\\033|\\e(?=\[)|\^\[)"
-"""ESC as it is, and as editors, ``cat -v`` and pages show it."""
+"""Matches ESC, and its representations in editors, ``cat -v`` and web pages."""
 _SEQUENCE = re.compile(
-    rf"{_ESCAPE}\][^\x07\x1b]*(?:\x07|\x1b\\)"  # a window's title (ECMA-48: OSC)
+    rf"{_ESCAPE}\][^\x07\x1b]*(?:\x07|\x1b\\)"  # A window title (ECMA-48: OSC).
     rf"|{_ESCAPE}[PX^_][^\x1b]*\x1b\\"
     rf"|(?:{_ESCAPE}\[|\x9b)(?P<numbers>[0-?]*)[ -/]*(?P<final>[@-~])"
     r"|\x1b[ -/]*[0-~]"
 )
 _BARE_COLOUR = re.compile(r"\[[0-9]{1,3}(?:;[0-9]{1,3})*m(?:\[K)?|\[m\[K")
-"""A colour whose ESC got lost on its way, as it does in web forms."""
+"""Matches a color sequence that has lost its ESC, as happens in web forms."""
 _CONTROL = re.compile(r"[\x00-\x08\x0b-\x1f\x7f-\x9f]")
 _HIDDEN = re.compile("[\u00ad\u200b-\u200f\u202a-\u202e\u2060-\u2064\ufeff]")
 _ENTITY = re.compile(r"&(?:lt|gt|amp|quot|apos|nbsp|#[0-9]{1,6}|#x[0-9a-fA-F]{1,5});")
@@ -43,19 +43,19 @@ _TYPESET = str.maketrans(
         "\u2019": "'",
     }
 )
-"""What word processors and chats put in the place of blanks, arrows and quotes."""
+"""Reverts the typographic spaces, arrows and quotes that word processors and chat tools insert."""
 _WRAPPED_INPUT = re.compile(r"(?<=[^\r]{40}) \r(?=[^\r\n\x1b])")
-"""bash goes to the next row of the screen by writing a blank and a carriage return (readline's display.c)."""
+"""Matches the space and carriage return with which bash wraps a long input line (display.c in readline)."""
 _SHOWN = bytes([*b"\t\n", *range(0x20, 0x7F)])
 _MARKUP = (re.compile(r"\[[0-9;]*[mK]"), _ENTITY)
 WIDEST = 2000
-"""Columns of a terminal, more than there are."""
+"""An upper bound on the width of a terminal, in columns."""
 LONGEST_ROW = 20_000
-"""Characters of a line that is played back as a terminal does; longer ones are no terminal's."""
+"""The maximum number of characters per line to replay. Longer lines do not come from a terminal."""
 
 
 def plain(text: str) -> str:
-    """``text`` as it stood on the screen, with as many lines as before."""
+    """Return ``text`` as it appeared on the screen, preserving the number of lines."""
     if "\r" in text:
         text = text.replace("\r\n", "\n")
         if "\n" not in text:
@@ -68,19 +68,19 @@ def plain(text: str) -> str:
 
 
 def plain_lines(text: str) -> list[str]:
-    """The lines of :func:`plain`."""
+    """Return the lines of :func:`plain`."""
     return plain(text).split("\n")
 
 
 def _is_clean(text: str) -> bool:
-    """Whether nothing needs a closer look. Asked for every line of a listing, so it has to be quick."""
+    """Check whether ``text`` needs no cleanup. This must be fast, because it runs for every line of a listing."""
     if not text.isascii() or text.encode("ascii").translate(None, _SHOWN):
         return False
     return not any(pattern.search(text) for pattern in _MARKUP)
 
 
 def _line(line: str) -> str:
-    """A line as the terminal showed it: without control codes, overwritten text replaced."""
+    """Return a line as the terminal displayed it, with overwrites applied and control codes removed."""
     if "&" in line:
         line = _ENTITY.sub(lambda found: html.unescape(found[0]), line)
     if not line.isascii():
@@ -92,7 +92,7 @@ def _line(line: str) -> str:
 
 
 def _played_back(line: str) -> str:
-    """The row as it is in the end, where the cursor went back and something was written over."""
+    """Replay the cursor movements and overwrites in ``line``, and return the resulting text."""
     row: list[str] = []
     column = position = 0
     while position < min(len(line), LONGEST_ROW):
@@ -114,8 +114,7 @@ def _played_back(line: str) -> str:
 
 
 def _moved(row: list[str], column: int, final: str, numbers: str) -> int:
-    """Carry out one sequence on ``row``; the new column. A sequence that does nothing within one row changes
-    nothing."""
+    """Apply one escape sequence to ``row`` and return the new column. Ignore sequences that do not affect a row."""
     count = min(int(numbers), WIDEST) if numbers.isdecimal() and len(numbers) < 5 else 0
     if final == "K":
         if count == 0:
@@ -137,20 +136,22 @@ def _moved(row: list[str], column: int, final: str, numbers: str) -> int:
     return column
 
 
-# -- the encodings in which people's shells and editors save -----------------------------------------------------------
+# -- text encodings used by shells and editors -------------------------------------------------------------------------
 
 
 def decoded(data: bytes) -> str:
-    """UTF-8 with or without a byte order mark, or UTF-16 with one: what ``>`` writes in Windows PowerShell (its
-    documentation, about_Character_Encoding). Raises UnicodeDecodeError for anything else."""
+    """Decode UTF-8 with an optional byte order mark, or UTF-16 with one. Raise UnicodeDecodeError otherwise.
+
+    The ``>`` operator of Windows PowerShell writes UTF-16 (see about_Character_Encoding in its documentation).
+    """
     return data.decode("utf-16" if data.startswith((BOM_UTF16_LE, BOM_UTF16_BE)) else "utf-8-sig")
 
 
 def decoded_ascii(data: bytes) -> str:
-    """Text of which only ASCII matters, such as a cluster's names, addresses and numbers, in any encoding.
+    """Decode text in an unknown encoding when only its ASCII content matters, such as names, addresses and numbers.
 
-    What :func:`decoded` can't read may be of an old code page. All but ASCII becomes U+FFFD then, so a name with such a
-    letter is refused and never taken for another. UTF-16 without a mark is recognised by its zeros.
+    Data that :func:`decoded` rejects may use a legacy code page. Its non-ASCII bytes become U+FFFD, so an affected name
+    is rejected instead of being mistaken for another. UTF-16 without a byte order mark is detected by its zero bytes.
     """
     try:
         if data.startswith((BOM_UTF16_LE, BOM_UTF16_BE)):

@@ -1,4 +1,4 @@
-"""Reads text from a file or from stdin, with a size limit and one clear error for each kind of failure."""
+"""Read text from a file or stdin, with a size limit and one clear error for each kind of failure."""
 
 from __future__ import annotations
 
@@ -11,19 +11,22 @@ from harness.errors import BadInput
 from harness.util.terminal_text import decoded_ascii
 
 LARGEST = 256 * 1024 * 1024
-"""Bytes: about as much as 30,000 pods need in JSON. A larger file is most likely the wrong one."""
+"""The maximum input size in bytes, about the JSON of 30,000 pods. A larger file is most likely the wrong one."""
 
 STDIN = "-"
 
 
 class TextFiles:
-    """Reads each file once; stdin can be read for one of them only. ``option`` named it, if one did."""
+    """Reads input files, and ensures that stdin is used for at most one of them."""
 
     def __init__(self) -> None:
         self._stdin_for: str | None = None
 
     def read(self, path: str, option: str) -> str:
-        """The text of ``path`` (``-``: stdin). Raises :class:`BadInput` if it can't be read, or is empty."""
+        """Return the text of ``path``, where ``-`` means stdin. ``option`` is the option that named it, or "".
+
+        Raise :class:`BadInput` if the file is unreadable, too large or empty.
+        """
         name = name_of(path)
         option = f"{option} " if option else ""
         if path == STDIN:
@@ -48,11 +51,11 @@ class TextFiles:
 
 
 def name_of(path: str) -> str:
-    """A file's name in messages."""
+    """Return the name of ``path`` for use in messages."""
     return "stdin" if path == STDIN else path
 
 
 def check_source(content: str, name: str) -> None:
-    """Raises :class:`BadInput` for a saved plan given as the cluster."""
+    """Raise :class:`BadInput` if the cluster input is actually a saved plan."""
     if re.match(r'\{\s*"apiVersion": "ovnswap/[^"]*",\s*"kind": "Plan"', content):
         raise BadInput(f"{name} is a saved plan, and no cluster", todo=f"plans stand alone: ovnswap apply {name}")

@@ -1,4 +1,4 @@
-"""How YAML is read. Apart, because it is imported only for texts that have some."""
+"""Load YAML safely. This is a separate module so that it is only imported for input that contains YAML."""
 
 from __future__ import annotations
 
@@ -7,16 +7,15 @@ from typing import Any
 import yaml
 
 MOST_NODES = 1_000_000
-"""Most values that a text with aliases may come to: each use of one counts as if it were written out."""
+"""The maximum number of values in a document with aliases, counted as if every alias were expanded."""
 
 
 class TooManyValues(ValueError):
-    """Aliases make a text too large: a few lines can come to more than any memory holds, as soon as somebody looks at
-    each value."""
+    """The document is too large once its aliases are expanded. Traversing even a short one could exhaust memory."""
 
 
 class Loader(getattr(yaml, "CSafeLoader", yaml.SafeLoader)):  # type: ignore[misc]
-    """Times stay text, as they are in JSON."""
+    """A safe loader that keeps timestamps as strings, as they are in JSON."""
 
 
 Loader.yaml_implicit_resolvers = {
@@ -26,7 +25,7 @@ Loader.yaml_implicit_resolvers = {
 
 
 def load(text: str) -> Any:
-    """The text's only document. Raises yaml.YAMLError if it is damaged, and :class:`TooManyValues`."""
+    """Parse a single document. Raise yaml.YAMLError if it is invalid, or :class:`TooManyValues` if it is too large."""
     loader = Loader(text)
     try:
         root = loader.get_single_node()
@@ -38,9 +37,9 @@ def load(text: str) -> Any:
 
 
 def _size(node: yaml.Node, known: dict[int, int]) -> int:
-    """How many values ``node`` comes to. Each is counted once, and kept in ``known``: it takes as long as the text."""
+    """Count the values in the expanded ``node``. Results are cached in ``known``, so this takes linear time."""
     if id(node) not in known:
-        known[id(node)] = 1  # of one that contains itself
+        known[id(node)] = 1  # This placeholder ends the recursion if the node contains itself.
         inside = node.value if isinstance(node.value, list) else ()
         parts = [part for one in inside for part in (one if isinstance(one, tuple) else (one,))]
         known[id(node)] = 1 + sum(_size(part, known) for part in parts)
