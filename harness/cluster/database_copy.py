@@ -170,6 +170,19 @@ def ahead(view: ClusterView, database: Database, copies: Iterable[DatabaseCopy])
     return furthest_first([*same, *(copy for copy in other if len(copy.members) > 1 or copy.index > least)])
 
 
+def possibly_ahead(view: ClusterView, node: str, files: NodeFiles) -> tuple[Database, ...]:
+    """Return the databases whose file on the non-member ``node`` was not read, although it could be :func:`ahead`.
+
+    This only applies next to a leader without other members, which may have been bootstrapped on an empty disk.
+    """
+    holder = view.node(node)
+    if holder is None or holder in places(view):
+        return ()
+    deferred = {problem.name for problem in files.problems if problem.state is FileState.DEFERRED}
+    leaders = {database: view.leader(database) for database in DATABASES if database.file in deferred}
+    return tuple(database for database, pair in leaders.items() if pair is not None and len(pair[1].servers) == 1)
+
+
 def furthest_first(copies: list[DatabaseCopy]) -> tuple[DatabaseCopy, ...]:
     """Sort copies from best to worst. Multi-member clusters rank above clusters bootstrapped on an empty disk."""
 

@@ -25,6 +25,7 @@ from harness.cluster.database_copy import (
     keeping,
     look_around,
     places,
+    possibly_ahead,
     unread_files,
     was_replaced,
 )
@@ -111,6 +112,7 @@ def recover(view: ClusterView, gone: tuple[str, ...], copy: str, look: Look) -> 
         raise _which_counts(view, further)
     further = _with_unread(view, further, files, gone, copy)
     named, read = view.node(copy), {one.database for one in copies if one.node == copy}
+    read -= {*possibly_ahead(view, copy, files[copy])} if copy in files else set()
     unread = [db for db in DATABASES if db not in read and named and named.address not in health.member_hosts(view, db)]
     if copy in files and (refusal := _refuse_unread(view, {copy: files[copy]}, unread, gone, asked)):
         return refusal

@@ -15,6 +15,7 @@ from harness.cluster.database_copy import (
     how_far,
     is_serving,
     keeping,
+    possibly_ahead,
     recover_from,
 )
 from harness.cluster.preflight import Check
@@ -45,6 +46,24 @@ def last_copy(view: ClusterView, files: Files) -> Iterator[Check]:
             found.setdefault(copy.node, []).append(copy)
     for node, held in found.items():
         yield _last_copy_finding(view, node, held, files)
+    for node in files:
+        if node not in found and (databases := possibly_ahead(view, node, files[node])):
+            yield _unread_copy_finding(view, node, databases)
+
+
+def _unread_copy_finding(view: ClusterView, node: str, databases: tuple[Database, ...]) -> Check:
+    """Return a finding for files that may be the last copy, but that only ``apply`` can read."""
+    pair, holder = view.leader(databases[0]), view.node(node)
+    assert pair is not None
+    assert holder is not None
+    return Seen(
+        f"{node} has unread files of {' and '.join(map(str, databases))}, which may have rows that {pair[0]} lacks",
+        "a single member may have bootstrapped a new cluster on an empty disk, and reading needs a helper pod",
+        f"change nothing on {node}. To compare the copies, and rebuild from {node} if its copy is ahead: "
+        f"ovnswap apply recover --copy {word(node)}. To keep the running cluster and set the files on {node} aside: "
+        f"ovnswap apply recover {keeping(view, pair[0], node)}",
+        hosts=(holder.address,),
+    )
 
 
 def _last_copy_finding(view: ClusterView, node: str, held: list[DatabaseCopy], files: Files) -> Check:
@@ -66,7 +85,13 @@ def _last_copy_finding(view: ClusterView, node: str, held: list[DatabaseCopy], f
     first = "Save its copy; then" if saved else "Let a plan save its copy, and"
     todo = f"change nothing on {node}. {first} build the databases anew from it: {take}. "
     todo += f"To give up the rows on {node}, and keep what {other} has: {keep}"
-    if is_serving(view):
+    # A single member that the copy also lists has lost its disk, so its cluster is not the one to prefer.
+    has_lost_disk = any(
+        len(leader.servers) == 1 and host_of(leader.address) in dict(copy.members).values()
+        for copy in held
+        for leader in [leaders[copy.database][1]]
+    )
+    if is_serving(view) and not has_lost_disk:
         todo = f"decide which data to keep. To keep the running cluster and set the files on {node} aside: {keep}. "
         todo += f"To replace the running cluster's data with the copy on {node}: {take}"
     why = "a server that lost its disk leads there: whatever clears the files of the other one takes the data away"

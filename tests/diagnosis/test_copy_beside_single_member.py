@@ -1,0 +1,50 @@
+"""A single member may have bootstrapped an empty cluster, so files on another node may be the only copy."""
+
+from __future__ import annotations
+
+from contextlib import closing
+
+import pytest
+
+from harness import BadInput, ClusterSpec, create_cluster, diagnose
+from harness.cluster import Database, DatabaseCopy, NodeFiles
+from harness.cluster.file_problem import FileProblem, FileState
+from harness.procedures.recover import recover
+
+NB = Database.NB
+
+
+def view_and_spare(members: int):
+    with closing(create_cluster("sim", ClusterSpec(members=members, spares=1))) as cluster:
+        view = cluster.view()
+    return view, view.nodes[-1]
+
+
+def deferred_files(node: str) -> NodeFiles:
+    return NodeFiles(node, (NB.file,), problems=(FileProblem(NB.file, FileState.DEFERRED, "needs a helper pod"),))
+
+
+@pytest.mark.parametrize(("members", "is_blocked"), [(1, True), (3, False)])
+def test_unread_file_is_possible_last_copy_only_beside_single_member(members: int, is_blocked: bool) -> None:
+    view, spare = view_and_spare(members)
+    findings = diagnose(view, {spare.name: deferred_files(spare.name)})
+    assert ("LAST-COPY" in [finding.id for finding in findings]) is is_blocked
+
+
+def test_recover_plan_refers_to_apply_if_chosen_copy_is_unread() -> None:
+    view, spare = view_and_spare(1)
+    with pytest.raises(BadInput) as raised:
+        recover(view, (), spare.name, {spare.name: deferred_files(spare.name)}.get)
+    assert f"ovnswap apply recover --copy {spare.name}" in raised.value.todo
+
+
+@pytest.mark.parametrize("lists_running_member", [True, False])
+def test_advice_puts_copy_first_only_if_running_member_lost_its_disk(lists_running_member: bool) -> None:
+    view, spare = view_and_spare(1)
+    member = view.nodes[0]
+    peers = (("aaaa", spare.address), ("bbbb", member.address if lists_running_member else "192.0.2.1"))
+    copy = DatabaseCopy(NB, NB.file, "11111111-2222-3333-4444-555555555555", "aaaa", 3, 90, 90, peers)
+    findings = diagnose(view, {spare.name: NodeFiles(spare.name, (NB.file,), (copy,))})
+    advice = next(finding.todo for finding in findings if finding.id == "LAST-COPY")
+    first_copy = advice.split("--copy ")[1].split()[0].rstrip(".")
+    assert first_copy == (spare.name if lists_running_member else member.name)
