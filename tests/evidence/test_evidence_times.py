@@ -4,11 +4,13 @@ from __future__ import annotations
 
 import json
 from dataclasses import replace
+from datetime import datetime
 
 import pytest
 from support_messages import mentions
 from support_texts import ADDRESSES, POD_TABLE, PODS, SB, SIDS, deployment, server
 
+from harness.addons.pasted.line_prefixes import moment
 from harness.addons.pasted.reader import Text, read_cluster
 from harness.cluster import ClusterView, Database, MemberStatus, PeerConnection, ServerEntry, health
 from harness.cluster.raft_status import render
@@ -161,3 +163,15 @@ def test_of_two_objects_with_times_the_later_one_counts() -> None:
 def test_damaged_storage_is_not_forgotten_when_its_server_falls_silent() -> None:
     view = view_of(typed(follower(C, storage="ovsdb error: inconsistent data"), LOST))
     assert "inconsistent-data" in {check.id for check in diagnose(view)}
+
+
+@pytest.mark.parametrize(
+    ("text", "expected"),
+    [
+        ("Sat Mar  7 01:00:00 PM UTC 2026", "2026-03-07T13:00:00Z"),
+        ("Sat 07 Mar 2026 12:30:00 AM UTC", "2026-03-07T00:30:00Z"),
+        ("Sat Mar  7 13:00:00 UTC 2026", "2026-03-07T13:00:00Z"),
+    ],
+)
+def test_moment_reads_12_hour_and_24_hour_clocks(text: str, expected: str) -> None:
+    assert moment(text) == datetime.fromisoformat(expected).timestamp()

@@ -90,11 +90,12 @@ def moment(text: str) -> float | None:
     except ValueError:
         pass
     # Accept only UTC, because other time zone abbreviations are ambiguous.
-    words = re.sub(r"\b(?:AM|PM)\b", "", text).split()
+    words = text.split()
     if "UTC" not in words and "GMT" not in words:
         return None
     rest = " ".join(word for word in words if word not in ("UTC", "GMT"))
-    for form in ("%a %b %d %H:%M:%S %Y", "%a %d %b %Y %H:%M:%S"):
+    clock = "%I:%M:%S %p" if "AM" in words or "PM" in words else "%H:%M:%S"
+    for form in (f"%a %b %d {clock} %Y", f"%a %d %b %Y {clock}"):
         try:
             return datetime.strptime(rest, form).replace(tzinfo=UTC).timestamp()
         except ValueError:
