@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 import os
+from collections import Counter
 from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime
-from itertools import count
 from pathlib import Path
 
 import platformdirs
@@ -13,7 +13,17 @@ import platformdirs
 from harness.operations.stop_control import Conditions
 from harness.runner import Pace
 
-_RUN_NUMBERS = count(1)
+_ISSUED_STAMPS: Counter[str] = Counter()
+
+
+def new_run_stamp() -> str:
+    """Return the unique part of a run ID: the time, the process ID and, if both repeat, a counter.
+
+    Two runs must never share an ID, because the later run's record would replace the earlier one on the cluster.
+    """
+    stamp = f"{datetime.now(UTC):%Y%m%d-%H%M%S}-{os.getpid()}"
+    _ISSUED_STAMPS[stamp] += 1
+    return stamp if _ISSUED_STAMPS[stamp] == 1 else f"{stamp}-{_ISSUED_STAMPS[stamp]}"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -39,10 +49,10 @@ class RunSettings:
     """The ID in the journal and the lock. By default, each run gets a new one."""
 
     def with_run_id(self) -> RunSettings:
-        """Return these settings with a run ID. A counter distinguishes runs that a process starts in one second."""
+        """Return these settings with a run ID."""
         if self.run_id:
             return self
-        return replace(self, run_id=f"kube-{datetime.now(UTC):%Y%m%d-%H%M%S}-{os.getpid()}-{next(_RUN_NUMBERS)}")
+        return replace(self, run_id=f"kube-{new_run_stamp()}")
 
     @property
     def journal_path(self) -> Path:

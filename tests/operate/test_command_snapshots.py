@@ -23,8 +23,8 @@ from support_cluster import Operators
 from support_golden import check
 
 from harness.cli.app import COMMANDS, cli
-from harness.cli.options import run as run_options
 from harness.cluster.run_record import user
+from harness.operations import settings as run_settings
 
 FILES = ("pods.txt", "nb.txt", "sb.txt")
 REMOVE = ("remove", LEAVER)
@@ -123,7 +123,7 @@ def test_output_after_killed_run_matches_snapshot(
     # A run ID is the current second and the process ID, so commands in one process could otherwise share an ID.
     seconds = itertools.count()
     clock = SimpleNamespace(now=lambda zone: datetime.fromtimestamp(next(seconds), zone))
-    monkeypatch.setattr(run_options, "datetime", clock)
+    monkeypatch.setattr(run_settings, "datetime", clock)
     operators.killed_at("from sb", "apply", *REMOVE, "--yes")
     for name, arguments in AFTER_KILLED_RUN.items():
         record(name, arguments, operators.type(*arguments), tmp_path)

@@ -2,12 +2,16 @@
 
 from __future__ import annotations
 
+from datetime import datetime
+from types import SimpleNamespace
+
 import pytest
 from support_cluster import LEASE, Operators
 
 from harness.cluster import health, run_record
 from harness.cluster.run_record import CONTINUED, DONE, STOPPED, RunRecord
 from harness.errors import ExitCode
+from harness.operations import settings
 
 MEMBER = "kube-ovn-control-plane3"
 OPEN = RunRecord("1", "add", MEMBER)
@@ -48,3 +52,8 @@ def test_abort_back_keeps_member_added_by_older_run(operators: Operators, later:
     result = operators.type("abort", "--back", "--yes", "--no-writes", "--accept-stall")
     assert result.exit_code == ExitCode.USAGE, result.output
     assert len(health.all_member_hosts(operators.lab.view())) == 3
+
+
+def test_runs_started_in_same_second_get_different_ids(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(settings, "datetime", SimpleNamespace(now=lambda zone: datetime(2026, 1, 1, tzinfo=zone)))
+    assert len({settings.new_run_stamp() for _ in range(3)}) == 3

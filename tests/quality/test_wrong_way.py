@@ -54,8 +54,8 @@ PLANTED = {
     ),
     "no second look before a rollout is let go": Planted(
         "harness.procedures.steps.rollout:RollNextPod.act",
-        "look again.\n        executor.wait(lambda: self.blocked(executor.view()) is None",
-        "look again.\n        executor.wait(lambda: True",
+        "leadership transfer.\n        executor.wait(lambda: self.blocked(executor.view()) is None",
+        "leadership transfer.\n        executor.wait(lambda: True",
         steps.test_no_pod_goes_if_a_member_dies_while_the_leadership_moves,
         ROLL,
     ),

@@ -154,7 +154,7 @@ def test_ctrl_c_keeps_what_was_tried_and_says_so(tmp_path: Path) -> None:
         *HEEDS_SIGNALS,
         sys.executable,
         "-m",
-        "harness.cli.app",
+        "harness.cli",
         *REMOVE,
         "--jobs",
         "2",

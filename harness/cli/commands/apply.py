@@ -8,8 +8,9 @@ from functools import partial
 
 import click
 
+from harness.cli import change_output
 from harness.cli import suggestions as same_cluster
-from harness.cli.change_output import conclude, confirm_step, print_result, reporter_of, terminal_callbacks
+from harness.cli.change_output import conclude, confirm_step, print_result, terminal_callbacks
 from harness.cli.inputs import kubeconfig as cluster
 from harness.cli.inputs import new_cluster as labs
 from harness.cli.inputs import snapshot
@@ -85,7 +86,7 @@ def _apply(context: click.Context, wanted: Wanted, plan: Plan | None = None, **_
             journal.about |= {**record_of(settings, made, view).as_dict(), "plan": made.as_dict()}
             journal.control = control = RunControl(made, how.conditions, say, confirm_step)
             lab = Target(executor, source.backend, where)
-            reporter = reporter_of(made, control, view, journal_path)
+            reporter = change_output.reporter_of(made, control, view, journal_path)
             outcome = run(lab, made, journal, reporter, how.pace, control)
     if isinstance(error := outcome.error, StepFailed | Inconclusive | Interrupted | StoppedSafe):
         same_cluster.remember(same_cluster.real(ClusterOptions(kube_context="NAME")))

@@ -2,10 +2,8 @@
 
 from __future__ import annotations
 
-import os
 import shlex
 from dataclasses import dataclass
-from datetime import UTC, datetime
 from pathlib import Path
 
 import click
@@ -14,7 +12,7 @@ from click.core import ParameterSource
 from harness.cli.help_text import RARELY
 from harness.cli.options.common import DIRECTORY, FILE, PATH, output_options, section, together
 from harness.cli.output import check_writable
-from harness.operations.settings import RunSettings
+from harness.operations.settings import RunSettings, new_run_stamp
 from harness.operations.stop_control import Conditions
 from harness.runner import Pace
 
@@ -116,7 +114,7 @@ class Run:
         check_writable(given["report"])
         stops = ("no-majority" in given["stop_on"], "finding" in given["stop_on"])
         ends = Conditions(given["until"] or "", given["ask"], given["max_stall"] or 0.0, *stops)
-        stamp = f"{datetime.now(UTC):%Y%m%d-%H%M%S}-{os.getpid()}"
+        stamp = new_run_stamp()
         own = ("journal", "backups", "yes", "form", "path", "report", "rehearsal", "dry_run", "no_writes")
         return cls(typed(context), stamp, pace=Pace(given["pace"]), conditions=ends, **{one: given[one] for one in own})
 
