@@ -1,0 +1,12 @@
+"""Constants that earlier releases exported and that ovnswap no longer uses. ``released_names.txt`` points here."""
+
+from __future__ import annotations
+
+import re
+
+from harness.util.shipped import shipped
+
+BAD_SIGN = re.compile(r": (?:no(?:body leads| majority)$|writes stop)")
+BESIDE = ": automation kicks "
+NOT_DONE = "L2: neither done nor refused"
+SCENARIO = shipped("examples/scenarios/test_replace.py").read_text(encoding="utf-8")
