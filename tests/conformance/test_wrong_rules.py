@@ -11,7 +11,7 @@ import pytest
 from catalogue import CASES, recorded
 from catalogue.compare import difference, fake_complaint
 
-from fake_raft import elections, links, membership, process, replication
+from fake_raft import elections, links, membership, process, reconfiguration, replication
 from fake_raft import startup as opening
 from fake_raft.disk import NoteRecord
 from fake_raft.messages import AppendRequest, Entry
@@ -40,7 +40,7 @@ def removed_server_gets_the_entry(patch: Patch) -> None:
         for peer in gone:
             s.send(peer.sid, AppendRequest(s.term, index - 1, s.log.term_at(index - 1), s.commit, (entry,)))
 
-    patch.setattr(membership, "change", change)
+    patch.setattr(reconfiguration, "change", change)
 
 
 def kick_that_would_stall_is_refused(patch: Patch) -> None:
