@@ -8,7 +8,7 @@ from dataclasses import replace
 import pytest
 from support_cli import LEAVER
 
-from harness import executors, scenario
+from harness import Tape, executors, scenario
 from harness.cluster import ClusterView
 from harness.cluster.faults import Fault, FaultKind, FaultPlan, TimedFault
 from harness.cluster.spec import ClusterSpec
@@ -79,3 +79,10 @@ def test_swap_with_faults_resumes_run_that_fault_has_stopped() -> None:
 def test_swap_with_faults_rejects_step_outside_plan(step: int) -> None:
     with closing(executors.create("sim", ClusterSpec())) as lab, pytest.raises(ValueError, match="from_step"):
         scenario.swap_with_faults(lab, lambda view: guarded.remove(view, LEAVER), FaultPlan(), from_step=step)
+
+
+def test_remove_finishes_if_pods_became_ready_within_same_second() -> None:
+    """Kubernetes 1.20 has no deletion cost, so it can delete the old node's pod early if the Ready times are tied."""
+    with closing(executors.create("sim", ClusterSpec(members=5), tape=Tape(seed=855))) as lab:
+        old_node = scenario.target(lab, "leads-neither")
+        scenario.assert_end(scenario.swap(lab, guarded.remove(lab.view(), old_node)))

@@ -190,7 +190,8 @@ class KeepPodForLast(Step):
             return ()
         since = mine.ready_since if mine.ready_since is not None and view.knows(Fact.READY_SINCE) else float("inf")
         others = [p for p in view.pods_of(CENTRAL) if p.node != self.node and p.ready and not p.terminating]
-        older = [p for p in others if p.ready_since is None or p.ready_since <= since]
+        # Kubernetes compares whole seconds, but the simulator reports fractions. Less than a second can be a tie.
+        older = [p for p in others if p.ready_since is None or round(p.ready_since - since, 3) < 1.0]
         return tuple(sorted(older, key=lambda pod: pod.ready_since or 0.0))
 
     def after(self, view: ClusterView) -> ClusterView:
